@@ -7,7 +7,7 @@ from typing import Any
 from typer.main import get_command
 
 from osprotocol.cli import app
-from osprotocol.cli.environment import variables_of
+from osprotocol.cli.environment import options_by_variable
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.overview import COMMANDS_BY_HEADING
 
@@ -33,7 +33,7 @@ def reference() -> str:
 def variables() -> str:
     """The options of `osp serve` and `osp worker` with their variables, as a Markdown table."""
     root: Any = get_command(app.app)
-    found = {name: variables_of(root.commands[name]) for name in ("serve", "worker")}
+    found = {name: options_by_variable(root.commands[name]) for name in ("serve", "worker")}
     lines = ["| Variable | Option | Of | Meaning |", "|---|---|---|---|"]
     for variable, option in (found["serve"] | found["worker"]).items():
         commands = ", ".join(name for name, options in found.items() if variable in options)

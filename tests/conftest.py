@@ -147,7 +147,7 @@ def _loggers_restored() -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def _cheap_passwords(monkeypatch: pytest.MonkeyPatch) -> None:
     """Passwords of this process are hashed quickly; the tests of the hash itself use the real cost."""
-    monkeypatch.setattr(passwords, "_COST", (1 << 4, 8, 1))
+    monkeypatch.setattr(passwords, "_SCRYPT_COST", (1 << 4, 8, 1))
 
 
 @pytest.fixture(autouse=True)

@@ -12,13 +12,13 @@ from osprotocol import Context, testing, workflow
 from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.notifications.outbox import Digest
-from osprotocol._services.notifications.recipients import PUSH, Kind
+from osprotocol._services.notifications.recipients import PUSH, ChannelKind
 from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
 from osprotocol.testing.client import VirtualClient
 from tests.services.opening import engine_of, services_of, signed_in, without_jitter
 
-CHANNELS: dict[str, Kind] = {"mail": "mail", "phone": "address", "chat": "fixed"}
+CHANNELS: dict[str, ChannelKind] = {"mail": "mail", "phone": "address", "chat": "fixed"}
 
 
 @workflow(name="notified", title="{prompt}")

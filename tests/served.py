@@ -8,7 +8,7 @@ from functools import partial
 from types import TracebackType
 from typing import Any, Self
 
-from osprotocol._http.address import Address, Token, read_address
+from osprotocol._http.address import Address, Token, parse_address
 from osprotocol._lifecycle.votes import identity
 from osprotocol.client import Client
 from osprotocol.server.app import create_app
@@ -55,7 +55,7 @@ class Served:
     @property
     def address(self) -> Address:
         """Where it is, as a client of ours wants it."""
-        return read_address(self.url)
+        return parse_address(self.url)
 
     @property
     def port(self) -> int:

@@ -32,22 +32,22 @@ from osprotocol.errors import EngineError
 
 Tables = Sequence[tuple[str, list[str]]]
 """The name and the column names of each table."""
-_LEFT_OUT = ("ended_runs", "labels", "inboxes", "parts", "replica")
+_SKIPPED_TABLES = ("ended_runs", "labels", "inboxes", "parts", "replica")
 """The tables that are not copied.
 
 Triggers fill ``ended_runs``, ``labels`` and ``inboxes``. ``parts`` has the output of running steps, and no step runs in
 a copy. ``replica`` marks a file as a member's copy of a Restate ledger.
 """
-_NUMBERED = (("logs", "id"), ("workers", "key"), ("users", "key"), ("messages", "key"))
+_SERIAL_COLUMNS = (("logs", "id"), ("workers", "key"), ("users", "key"), ("messages", "key"))
 """The table and column of each key that PostgreSQL takes from a sequence of that column."""
-_ROWS_AT_ONCE = 1_000
-_PARTS_AT_ONCE = 16
+_BATCH_ROWS = 1_000
+_BATCH_CHUNKS = 16
 """The batch size for the table ``large_values``, whose rows are chunks of a quarter of a megabyte."""
-_COLUMNS = """
+_COLUMNS_SQL = """
 SELECT relname::text, array_agg(attname::text) FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
 WHERE relnamespace = to_regnamespace($1) GROUP BY relname
 """
-_LAST = "SELECT id, checksum FROM journal ORDER BY id DESC LIMIT 1"
+_LAST_EVENT_SQL = "SELECT id, checksum FROM journal ORDER BY id DESC LIMIT 1"
 
 
 def move(path: Path, address: Address) -> int:
@@ -69,13 +69,13 @@ def move(path: Path, address: Address) -> int:
         prepare_schema(postgres, address)
         # The marker identifies this file and its last event, and is committed with the rows. If the file is used after
         # an interrupted move, the marker no longer matches, and `_check_empty` rejects the stale copy.
-        source_marker = encode([str(path), *(sqlite.execute(_LAST).fetchone() or (0, 0))])
+        source_marker = encode([str(path), *(sqlite.execute(_LAST_EVENT_SQL).fetchone() or (0, 0))])
         postgres.begin_long()
         if postgres.rows("find_setting", ("moved-from",)) != [(source_marker,)]:
             _check_empty(postgres, address)
-            for table, columns in _copied(tables_of(sqlite)):
-                postgres.copy_rows(address.schema, table, columns, sqlite.execute(_all_of(table, columns)))
-            _count_on(postgres, address)
+            for table, columns in _tables_to_copy(tables_of(sqlite)):
+                postgres.copy_rows(address.schema, table, columns, sqlite.execute(_select_all(table, columns)))
+            _advance_sequences(postgres, address)
             postgres.execute_write("put_setting", ("moved-from", source_marker))
             postgres.end("COMMIT")
         sqlite.execute("BEGIN IMMEDIATE")
@@ -92,19 +92,23 @@ def _check_empty(postgres: Connection, address: Address) -> None:
             raise EngineError(address.display_url, problem)
 
 
-def _copied(tables: Tables) -> Tables:
-    """Return the tables to copy: all except `_LEFT_OUT` and SQLite's internal tables."""
-    return [(table, columns) for table, columns in tables if table not in _LEFT_OUT and not table.startswith("sqlite_")]
+def _tables_to_copy(tables: Tables) -> Tables:
+    """Return the tables to copy: all except `_SKIPPED_TABLES` and SQLite's internal tables."""
+    return [
+        (table, columns)
+        for table, columns in tables
+        if table not in _SKIPPED_TABLES and not table.startswith("sqlite_")
+    ]
 
 
-def _all_of(table: str, columns: Sequence[str]) -> str:
+def _select_all(table: str, columns: Sequence[str]) -> str:
     return f"SELECT {', '.join(columns)} FROM {table} ORDER BY {columns[0]}"  # noqa: S608 - names of our schema
 
 
-def _count_on(postgres: Connection, address: Address) -> None:
+def _advance_sequences(postgres: Connection, address: Address) -> None:
     """Advance PostgreSQL's sequences past the copied keys, so that new rows get higher ones."""
     postgres.execute(f'SELECT setval(\'"{address.schema}".journal_ids\', max(id)) FROM "{address.schema}".journal')  # noqa: S608
-    for table, column in _NUMBERED:
+    for table, column in _SERIAL_COLUMNS:
         target = f'"{address.schema}".{table}'
         postgres.execute(f"SELECT setval(pg_get_serial_sequence('{target}', '{column}'), max({column})) FROM {target}")  # noqa: S608
 
@@ -122,7 +126,7 @@ def save(address: Address, target: Path, now: int) -> None:
     with file_errors(target), contextlib.closing(open_connection(partial_path, "off")) as sqlite:
         prepare_file(sqlite, partial_path)
         with sqlite:
-            for table, columns, rows in _everything(address, tables_of(sqlite)):
+            for table, columns, rows in _read_tables(address, tables_of(sqlite)):
                 placeholders = ", ".join("?" * len(columns))
                 sqlite.executemany(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({placeholders})", rows)  # noqa: S608
             mark_as_backup(
@@ -136,7 +140,7 @@ def save(address: Address, target: Path, now: int) -> None:
     system.sync_folder(target.parent)
 
 
-def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[str], Iterator[tuple[Any, ...]]]]:
+def _read_tables(address: Address, tables: Tables) -> Iterator[tuple[str, list[str], Iterator[tuple[Any, ...]]]]:
     """Yield the name, columns and rows of each table from one snapshot. Consume the rows before the next table."""
     with (
         server_errors(address.display_url),
@@ -145,15 +149,15 @@ def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[st
         postgres.begin_long(is_snapshot=True)
         # `osp check` reads an old schema without upgrading it. Copy only the tables and columns that it has.
         if read_schema_version(postgres, address) < SCHEMA_VERSION:
-            columns_by_table = dict(postgres.execute(_COLUMNS, (f'"{address.schema}"',)).rows)
+            columns_by_table = dict(postgres.execute(_COLUMNS_SQL, (f'"{address.schema}"',)).rows)
             tables = [
                 (name, [column for column in columns if column in columns_by_table[name]])
                 for name, columns in tables
                 if name in columns_by_table
             ]
-        for table, columns in _copied(tables):
-            batch_size = _PARTS_AT_ONCE if table == "large_values" else _ROWS_AT_ONCE
+        for table, columns in _tables_to_copy(tables):
+            batch_size = _BATCH_CHUNKS if table == "large_values" else _BATCH_ROWS
             # Only the low bits of "deaths" are the count. PostgreSQL uses the others to hide a run from old workers.
             selected = [DEATHS if column == "deaths" else column for column in columns]
-            with postgres.stream(_all_of(table, selected), batch_size) as rows:
+            with postgres.stream(_select_all(table, selected), batch_size) as rows:
                 yield table, columns, rows

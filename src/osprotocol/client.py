@@ -20,11 +20,11 @@ from typing import Any, ParamSpec, Self, TypeVar, overload
 
 from osprotocol import _compat
 from osprotocol._client import current
-from osprotocol._client.bulk import Selector, reject_empty, steer
+from osprotocol._client.bulk import RunSelector, reject_empty, steer
 from osprotocol._client.filters import Labels as Labels
 from osprotocol._client.filters import Statuses as Statuses
 from osprotocol._client.filters import filter_of as filter_of
-from osprotocol._client.many import as_given, in_key_order, store_runs
+from osprotocol._client.many import in_caller_order, in_key_order, store_runs
 from osprotocol._client.pagination import Listing
 from osprotocol._client.pauses import set_paused
 from osprotocol._client.responder import Responder, message_of
@@ -33,7 +33,7 @@ from osprotocol._definition import hooks
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import keep_ticking
 from osprotocol._foundation.frozen_time import real_bound
-from osprotocol._foundation.ids import typed_id
+from osprotocol._foundation.ids import normalize_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._run import Run, check_workflow
 from osprotocol._schedule import Schedule, new_schedule
@@ -41,7 +41,7 @@ from osprotocol.context import OneArgument
 from osprotocol.engine import Engine, Filter, RequestFilter, whole_events
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError
 from osprotocol.execution import Execution
-from osprotocol.protocol._options import given_span
+from osprotocol.protocol._options import parse_duration
 from osprotocol.protocol._pauses import PauseKind
 from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol.events import BulkResult, Event, Page, WorkerInfo, WorkflowInfo
@@ -84,7 +84,7 @@ class Client:
         if self._opened is None:
             current.prepare(self)
             await self._open_unlisted()
-            current.enter(self, self._engine, self._target)
+            current.register(self, self._engine, self._target)
         return self
 
     async def _open_unlisted(self) -> None:
@@ -95,7 +95,7 @@ class Client:
 
     async def close(self) -> None:
         """Disconnect. Running steps have the grace period to finish; unfinished runs are parked, not cancelled."""
-        current.leave(self)
+        current.unregister(self)
         if self._opened is not None:
             await self._opened.close()
             self._closed(self._opened)
@@ -180,7 +180,7 @@ class Client:
             RunNotFoundError: no run has that id.
             AmbiguousRunIdError: several runs match.
         """
-        return await Execution._load(self._engine, typed_id(run_id), workflow)
+        return await Execution._load(self._engine, normalize_id(run_id), workflow)
 
     def runs(
         self,
@@ -297,7 +297,7 @@ class Client:
             RequestNotFoundError: no request has that id.
             AmbiguousRunIdError: several requests match.
         """
-        request = await self._engine.whole(await self._engine.find_request(typed_id(request_id)))
+        request = await self._engine.whole(await self._engine.find_request(normalize_id(request_id)))
         execution = await self.get(request.run_id)
         return execution, execution._responder.bind(request)
 
@@ -336,7 +336,7 @@ class Client:
         if not runs:
             return []
         options = with_caller_labels(runs[0].workflow, runs[0].options)
-        return as_given(runs, await store_runs(self._engine, runs, options))
+        return in_caller_order(runs, await store_runs(self._engine, runs, options))
 
     async def send(
         self, name: str, value: Any = None, *, key: str, id: str | None = None, by: str | None = None
@@ -473,7 +473,7 @@ class Client:
         """Apply a command to all runs that match the filter, and return a result for each."""
         limit, cursor = filter.pop("limit", None), filter.pop("cursor", None)
         reject_empty(filter)
-        runs = await Selector(self._engine, command, self._in_real_time(filter_of(**filter))).all(limit, cursor)
+        runs = await RunSelector(self._engine, command, self._in_real_time(filter_of(**filter))).all(limit, cursor)
         return [result async for result in steer(self._engine, [run.id for run in runs], command, runs)]
 
     # ----------------------------------------------------------------- pauses
@@ -590,7 +590,7 @@ class Client:
         """Validate the arguments of `prune`, delete the runs, and return what was removed and what remains."""
         if not isinstance(older_than, datetime | timedelta):
             seconds = older_than
-            older_than = given_span(seconds, "older_than", "a datetime, a timedelta or a number of seconds")
+            older_than = parse_duration(seconds, "older_than", "a datetime, a timedelta or a number of seconds")
             if seconds < 0:
                 raise InvalidOptionError("older_than", f"must be at least 0 seconds, not {seconds}")
         if isinstance(older_than, datetime) and older_than.tzinfo is None:

@@ -36,7 +36,7 @@ from osprotocol._foundation.platform import check_embedded, check_sqlite, system
 from osprotocol._foundation.urls import is_postgres, is_server, path_of, text_of
 from osprotocol._run import Run
 from osprotocol.errors import BlockingCallError, InvalidOptionError, UnsupportedPlatformError
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 from osprotocol.workflow import Workflow, known_queues, running
 
 if TYPE_CHECKING:
@@ -189,7 +189,7 @@ def connect_hooked(
     if token is not None:
         raise InvalidOptionError("token", "is only for a server; a database needs no token")
 
-    cwd, grace_ms = Path.cwd(), span_ms(grace, "connect.grace") or 0
+    cwd, grace_ms = Path.cwd(), parse_duration_ms(grace, "connect.grace") or 0
 
     async def open_engine() -> Engine:
         check_embedded(on_postgres=is_postgres(address or ""))
@@ -342,10 +342,10 @@ def _warn_of_root(address: str, path: Path) -> None:
 
 
 def _connect_to_server(url: str, token: str | None, clock: Clock | None, ids: Ids | None) -> Client:
-    from osprotocol._http.address import find_token, read_address
+    from osprotocol._http.address import find_token, parse_address
     from osprotocol.client import Client
 
-    address, credential = read_address(url), find_token(token)
+    address, credential = parse_address(url), find_token(token)
 
     async def open_engine() -> Engine:
         from osprotocol._http.engine import HttpEngine
@@ -373,7 +373,7 @@ def shown_url(address: str) -> str:
     if is_server(address):
         from osprotocol._http import address as http
 
-        return http.read_address(address).url
+        return http.parse_address(address).url
     if not is_postgres(address):
         check_path(address)
         return address

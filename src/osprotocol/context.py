@@ -637,9 +637,9 @@ def current_context() -> Context:
         return caller.context
     if caller is None:
         advice = "call it in a workflow, or in code that ctx.host(...) runs"
-        raise NoClientError("current_context() was called outside a workflow")._advising(advice)
+        raise NoClientError("current_context() was called outside a workflow")._with_advice(advice)
     advice = "use current_step() there, or move the call to the workflow"
-    raise NoClientError("current_context() was called in a step")._advising(advice)
+    raise NoClientError("current_context() was called in a step")._with_advice(advice)
 
 
 def current_step() -> CurrentStep:
@@ -663,5 +663,5 @@ def current_step() -> CurrentStep:
             "call it in a task, or in a function that ctx.step(...) runs; "
             "if a step starts threads, call it in the step itself, and pass the result to them"
         )
-        raise NoClientError("current_step() was called outside a step")._advising(advice)
+        raise NoClientError("current_step() was called outside a step")._with_advice(advice)
     return caller

@@ -25,7 +25,7 @@ __all__ = ["File", "Link"]
 
 FILE: Final = "$file"
 LINK: Final = "$link"
-_SIGNATURES: Final = {
+_TYPE_BY_SIGNATURE: Final = {
     b"\x89PNG\r\n\x1a\n": "image/png",
     b"\xff\xd8\xff": "image/jpeg",
     b"GIF87a": "image/gif",
@@ -34,9 +34,9 @@ _SIGNATURES: Final = {
 }
 """The media type of a file by its first bytes. WebP has no fixed prefix, so `type_of` tests it separately."""
 UNKNOWN_TYPE: Final = "application/octet-stream"
-_NAME_CHARACTERS: Final = 255
+_MAX_NAME_CHARACTERS: Final = 255
 
-_kept_apart: ContextVar[dict[str, bytes] | None] = ContextVar("files", default=None)
+_content_by_digest: ContextVar[dict[str, bytes] | None] = ContextVar("files", default=None)
 """Inside `contents_in`: the contents of files, by SHA-256. Otherwise None."""
 
 
@@ -46,11 +46,11 @@ def contents_in(contents: dict[str, bytes]) -> Iterator[None]:
 
     Serializing a `File` adds its content to `contents`, by SHA-256, and omits ``data``. Parsing looks it up there.
     """
-    token = _kept_apart.set(contents)
+    token = _content_by_digest.set(contents)
     try:
         yield
     finally:
-        _kept_apart.reset(token)
+        _content_by_digest.reset(token)
 
 
 def type_of(data: bytes) -> str:
@@ -58,7 +58,7 @@ def type_of(data: bytes) -> str:
     if data[:4] == b"RIFF" and data[8:12] == b"WEBP":
         return "image/webp"
     return next(
-        (media_type for signature, media_type in _SIGNATURES.items() if data.startswith(signature)), UNKNOWN_TYPE
+        (media_type for signature, media_type in _TYPE_BY_SIGNATURE.items() if data.startswith(signature)), UNKNOWN_TYPE
     )
 
 
@@ -106,7 +106,7 @@ class Document:
 
     @classmethod
     def __get_pydantic_core_schema__(cls, source: Any, handler: Any) -> CoreSchema:
-        write = core_schema.plain_serializer_function_ser_schema(_write, when_used="json")
+        write = core_schema.plain_serializer_function_ser_schema(_serialize, when_used="json")
         return core_schema.no_info_plain_validator_function(cls.validate, serialization=write)
 
     @classmethod
@@ -115,7 +115,7 @@ class Document:
         return {"type": "object", "properties": fields, "required": list(cls._REQUIRED)}
 
 
-def _write(value: Any) -> Any:
+def _serialize(value: Any) -> Any:
     """Serialize a document for pydantic. Other values pass through, because a union also tries this on its members."""
     return value.to_json() if isinstance(value, Document) else value
 
@@ -151,8 +151,8 @@ class File(Document):
                 "File.data", f"must be bytes, not {data.__class__.__name__}; read or encode it first"
             )
         self._data = bytes(data)
-        self._name = _check_text(name, "File.name", _NAME_CHARACTERS)
-        self._type = type_of(self._data) if type is None else _check_text(type, "File.type", _NAME_CHARACTERS)
+        self._name = _check_text(name, "File.name", _MAX_NAME_CHARACTERS)
+        self._type = type_of(self._data) if type is None else _check_text(type, "File.type", _MAX_NAME_CHARACTERS)
         if len(self._data) > limits.VALUE_BYTES:
             raise LimitExceededError(f"file {name!r}", len(self._data), "VALUE_BYTES", limits.VALUE_BYTES)
         self._sha256 = sha256(self._data).hexdigest()
@@ -186,14 +186,14 @@ class File(Document):
     def to_json(self) -> dict[str, Any]:
         """Return the JSON representation of the file."""
         fields = {FILE: self._name, "type": self._type, "size": len(self._data), "sha256": self._sha256}
-        if (contents := _kept_apart.get()) is None:
+        if (contents := _content_by_digest.get()) is None:
             return {**fields, "data": b64encode(self._data).decode()}
         contents[self._sha256] = self._data
         return fields
 
     @classmethod
     def _from_json(cls, fields: Mapping[str, Any]) -> File:
-        data = (_kept_apart.get() or {}).get(str(fields.get("sha256")))
+        data = (_content_by_digest.get() or {}).get(str(fields.get("sha256")))
         if data is None:
             try:
                 data = b64decode(fields["data"], validate=True)

@@ -26,7 +26,7 @@ from osprotocol._foundation.platform import system
 from osprotocol._foundation.systems import posix
 from osprotocol._lifecycle.commands import Command, ControlCommand
 from osprotocol._text.alerts import Alerts
-from osprotocol._tracing.contexts import given_context
+from osprotocol._tracing.contexts import caller_context_override
 from osprotocol.errors import InvalidOptionError, NotSupportedError
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
@@ -109,7 +109,7 @@ def for_nobody() -> Variables:
     variables.run(acting.set, None)
     variables.run(running.set, None)
     variables.run(callback_starters.set, ())
-    variables.run(given_context.set, None)
+    variables.run(caller_context_override.set, None)
     return variables
 
 

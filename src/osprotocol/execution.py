@@ -22,12 +22,12 @@ from contextlib import contextmanager
 from datetime import timedelta
 from typing import Any, Generic, Literal, TypeVar, cast
 
-from osprotocol._client.attend import Attending
+from osprotocol._client.attend import RequestAttendant
+from osprotocol._client.cancel_verdict import CancelVerdict
 from osprotocol._client.execution_requests import ExecutionRequests
 from osprotocol._client.gates import Gates
 from osprotocol._client.responder import Responder, call_of, check_text, execute, message_of
 from osprotocol._client.run_errors import error_of
-from osprotocol._client.verdict import Verdict
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._values.json import decode
@@ -40,7 +40,7 @@ from osprotocol.errors import (
     RunNotFoundError,
     UncommittedRunError,
 )
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Event, LogLine, Part, StepRecord
 from osprotocol.protocol.large import LargeValue
@@ -267,7 +267,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         Raises:
             CallError: the call was rejected, had a wrong type or timed out, or the run ended without replying.
         """
-        timeout_ms = span_ms(timeout, "call.timeout", least=1)
+        timeout_ms = parse_duration_ms(timeout, "call.timeout", least=1)
         reply = await self._engine.call(self.id, call_of(name, value, id), timeout_ms and timeout_ms / 1_000)
         return Codec[Any](Any, "reply").load(reply)
 
@@ -567,7 +567,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
             command = c.Cancel(by or self._engine.person, check_text(reason, "reason"), graceful)
             # The reply "asked" means that the run's `before_cancel` has yet to allow or veto the cancel.
             if await self._execute(command) == "asked":
-                await Verdict(queue).wait()
+                await CancelVerdict(queue).wait()
         return "cancelled" if self.status is RunStatus.CANCELLED else "cancelling"
 
     async def retry(self, *, again: bool = False, by: str | None = None) -> Execution[R_co]:
@@ -659,8 +659,10 @@ class Execution(ExecutionRequests, Generic[R_co]):
             RunNotFoundError: the run was deleted.
         """
         with self._listening() as updates:
-            attending = Attending(self._engine, ask, updates, latest=lambda: self._update, on_answer=self._on_update)
-            return await attending.until(self.wait)
+            attending = RequestAttendant(
+                self._engine, ask, updates, latest=lambda: self._update, on_answer=self._on_update
+            )
+            return await attending.run_until(self.wait)
 
     @property
     def _gates(self) -> Gates:

@@ -19,7 +19,7 @@ from osprotocol._definition.options import StepOptions, task_settings
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol.context import Context
 from osprotocol.errors import WorkflowDefinitionError
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 from osprotocol.workflow import OwnCode, StepDefinition, Workflow, mark_step, register, running
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         if name is None:
             raise WorkflowDefinitionError(f"{function!r:.60}", "it has no name; write task(name=...)(function)")
         options = StepOptions(name) if marked is None else marked.options
-        is_kept = span_ms(settings.get("keep"), f"{name}.keep") != 0
+        is_kept = parse_duration_ms(settings.get("keep"), f"{name}.keep") != 0
         step = mark_step(function, replace(options, **step_options), is_kept)
 
         @functools.wraps(function, updated=())

@@ -35,26 +35,26 @@ from zlib import crc32
 from osprotocol import _compat
 from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class
-from osprotocol._definition.code_version import editions_of, key_code_of
 from osprotocol._definition.direct_calls import DirectCall, options_in_force
 from osprotocol._definition.known_steps import add_step
 from osprotocol._definition.limit_names import check_run_limit, named_step_limit
 from osprotocol._definition.options import (
     StepOptions,
-    added_options,
-    declared_rule,
+    merge_run_options,
     run_options,
     step_options,
+    validate_schedule,
     workflow_settings,
 )
 from osprotocol._definition.queues import queue_name
 from osprotocol._definition.signatures import result_codec, title_template
+from osprotocol._definition.source_version import limit_key_digest_of, source_versions_of
 from osprotocol._definition.steps import Step as Step
 from osprotocol._definition.steps import StepDefinition as StepDefinition
 from osprotocol._definition.steps import check_step, define_undecorated, define_undecorated_cached
 from osprotocol._definition.steps import define_step as define_step
 from osprotocol._foundation.ids import check_name
-from osprotocol._foundation.packages import note_application
+from osprotocol._foundation.packages import register_application_package
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol.errors import (
     DirectCallError,
@@ -64,7 +64,7 @@ from osprotocol.errors import (
     UsageError,
     WorkflowDefinitionError,
 )
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 from osprotocol.protocol.retry import Retry, RetryDict
 from osprotocol.protocol.run import Connection, RunOptions, RunOptionsDict, no_options, refuse_connection
 from osprotocol.protocol.timeout import Timeout, TimeoutDict
@@ -202,7 +202,7 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
     if options.limit is not None:
         options = replace(options, limit=named_step_limit(options.limit, options.name, _workflows.values()))
-    note_application(function)
+    register_application_package(function)
     marked = cast(Any, _plain(function, options))
     marked.__osp_step__ = replace(define_step(function, options, is_task_kept), marked=marked)
     add_step(marked.__osp_step__)
@@ -341,11 +341,11 @@ class Workflow(Generic[P, R]):
             None if title is None else title_template("workflow.title", title, function, self._annotations, first)
         )
         self.queue = queue_name(self.options.queue if queue is None else queue)
-        self._keep_ms = span_ms(keep, f"{self.name}.keep")
+        self._keep_ms = parse_duration_ms(keep, f"{self.name}.keep")
         if type(keep_stream) is not bool:
             raise InvalidOptionError(f"{self.name}.keep_stream", "must be True or False")
         self._keeps_stream = keep_stream
-        self.schedule = declared_rule(self.name, schedule, zone, parameters_of(function)[first:])
+        self.schedule = validate_schedule(self.name, schedule, zone, parameters_of(function)[first:])
 
     def _check(self, function: Callable[..., Any]) -> None:
         """Reject a function that cannot be a workflow, and set `_annotations`. `Task` overrides this."""
@@ -439,7 +439,7 @@ class Workflow(Generic[P, R]):
         """
         is_options = len(args) == 1 and isinstance(args[0], dict | RunOptions)
         if is_options and not self.parameters._names:
-            options = added_options("create_run", self.run_options, cast(Any, args[0]))
+            options = merge_run_options("create_run", self.run_options, cast(Any, args[0]))
             return self.make_run(self.with_options(options), (), kwargs)
         return self.make_run(self, args, kwargs)
 
@@ -683,13 +683,15 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
         raise DuplicateWorkflowError(defined.name, _origin(earlier), _origin(defined))
     # Digest the source at definition, because later the file may be that of the next deployment.
     kinds: tuple[type, ...] = (Workflow, *Workflow.__subclasses__())
-    defined._source_version, defined._source_version_by_former = editions_of(defined.function, defined.version, *kinds)
+    defined._source_version, defined._source_version_by_former = source_versions_of(
+        defined.function, defined.version, *kinds
+    )
     defined.code = defined.version or defined._source_version
     limit = defined.options.limit
     check_run_limit(limit, defined.name)
-    defined._key_code = key_code_of(defined.function, limit.key_of if limit else None, Workflow)
+    defined._key_code = limit_key_digest_of(defined.function, limit.key_of if limit else None, Workflow)
     _workflows[defined.name] = defined
-    note_application(defined.function)
+    register_application_package(defined.function)
     if defined.options.has_functions:
         _with_functions.add(defined.name)
     return defined

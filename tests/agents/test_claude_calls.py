@@ -12,7 +12,7 @@ import pytest
 
 from osprotocol import ApprovalConfig, Limit, current_step, step, task, testing
 from osprotocol.agents import Allow, Ask, Deny
-from osprotocol.agents._claude.calls import STALE
+from osprotocol.agents._claude.calls import STALE_CALL_TEXT
 from osprotocol.agents.consent import _EXPIRED
 from tests.agents.claude_shop import (
     PAY,
@@ -179,7 +179,7 @@ async def test_the_turn_after_a_stop_between_approvals_makes_no_call():
         await first.attend(in_order(agree, lambda _: first.cancel()))
         shop.policy = None
         await (await turn("Thanks.", continue_conversation=True)).result
-    assert (shop.paid, shop.told) == ([100], ["paid 100", STALE, STALE])
+    assert (shop.paid, shop.told) == ([100], ["paid 100", STALE_CALL_TEXT, STALE_CALL_TEXT])
 
 
 async def test_a_turn_between_approvals_leaves_the_calls_to_their_run():

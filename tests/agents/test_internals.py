@@ -21,7 +21,7 @@ from osprotocol.agents import claude
 from osprotocol.agents._langchain import graphs
 from osprotocol.agents._langgraph import config
 from osprotocol.agents._openai import tools
-from osprotocol.agents._pydantic_ai.steps import Steps
+from osprotocol.agents._pydantic_ai.steps import StepBackend
 from osprotocol.agents.langchain import Durable
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_agent
@@ -150,7 +150,9 @@ async def test_a_request_of_pydantic_ai_is_rejected_without(what, monkeypatch):
     monkeypatch.delattr(ModelRequestId, "model_id")
     key = [pydantic_ai.RunContext(deps=None, model=None, usage=None)] * (what != "RunContext")
     operation = {"operation_id": object.__new__(ModelRequestId), "name": "a", "body": None, "config": {}}
-    await check_failure(lambda _: Steps("a", {}, {}).execute(cache_key=key, **operation), "pydantic-ai-slim", what)
+    await check_failure(
+        lambda _: StepBackend("a", {}, {}).execute(cache_key=key, **operation), "pydantic-ai-slim", what
+    )
 
 
 async def test_a_server_that_hides_its_tools_is_rejected(monkeypatch):

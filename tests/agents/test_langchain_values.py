@@ -1,4 +1,4 @@
-"""`GraphValues` brings back what models, tools and nodes give."""
+"""`GraphCodec` brings back what models, tools and nodes give."""
 
 import json
 import threading
@@ -12,7 +12,7 @@ from langchain_core.messages import AIMessage, AIMessageChunk, HumanMessage, Rem
 from langgraph.types import Command, Overwrite, Send
 from pydantic import BaseModel
 
-from osprotocol.agents._langgraph.values import GraphValues
+from osprotocol.agents._langgraph.values import GraphCodec
 from osprotocol.errors import InvalidValueError
 
 pytestmark = pytest.mark.agents
@@ -45,16 +45,16 @@ VALUES = [
 
 @pytest.mark.parametrize("value", VALUES, ids=range(len(VALUES)))
 def test_a_value_comes_back_with_its_types(value):
-    back = GraphValues().load(json.loads(json.dumps(GraphValues().dump(value), allow_nan=False)))
+    back = GraphCodec().load(json.loads(json.dumps(GraphCodec().dump(value), allow_nan=False)))
     assert back == value
     assert repr(back) == repr(value)
 
 
 def test_a_message_has_the_form_that_releases_stored():
     message = ToolMessage("found", tool_call_id="c0", artifact={"langchain": "dict"})
-    assert GraphValues().dump(message) == {"langchain": "message", **message_to_dict(message)}
+    assert GraphCodec().dump(message) == {"langchain": "message", **message_to_dict(message)}
 
 
 def test_a_part_that_cannot_be_stored_is_named():
     with pytest.raises(InvalidValueError, match=r"\$\.update\.guard.*lock cannot be stored"):
-        GraphValues().dump(Command(update={"guard": threading.Lock()}))
+        GraphCodec().dump(Command(update={"guard": threading.Lock()}))

@@ -11,7 +11,7 @@ from langgraph.graph import END, START, MessagesState, StateGraph
 from langgraph.types import interrupt
 
 from osprotocol._values.state import snapshots
-from osprotocol.agents._langgraph.scratch import Scratch
+from osprotocol.agents._langgraph.scratch import ScratchSaver
 from tests.agents.langgraph_flows import finish, flow_of
 
 pytestmark = pytest.mark.agents
@@ -37,7 +37,7 @@ async def test_each_message_is_read_once(monkeypatch):
 
 @pytest.mark.parametrize("node", [talk, loop(talk, 0)], ids=["node", "subgraph"])
 async def test_the_checkpoints_hold_the_conversation_once(node):
-    await loop(node, 20, checkpointer=(scratch := Scratch())).ainvoke({"messages": []}, THREAD, durability="sync")
+    await loop(node, 20, checkpointer=(scratch := ScratchSaver())).ainvoke({"messages": []}, THREAD, durability="sync")
     assert repr([scratch.blobs, scratch.writes]).count("Hello.") == 20
 
 

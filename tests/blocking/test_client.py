@@ -228,7 +228,7 @@ async def test_a_call_on_the_loop_of_the_connected_client_is_an_error() -> None:
 
 
 async def test_a_loop_that_waits_for_the_caller_is_no_deadlock(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(routes, "PATIENCE_S", 0.001)
+    monkeypatch.setattr(routes, "START_TIMEOUT_S", 0.001)
     monkeypatch.setattr("osprotocol._blocking.call._CHECK_EVERY_S", 0.001)
     async with testing.connect() as client:
         with ThreadPoolExecutor(1) as pool:
@@ -240,7 +240,7 @@ async def test_a_loop_that_waits_for_the_caller_is_no_deadlock(path: Path, monke
 
 
 async def test_a_temporary_database_is_closed_before_it_is_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(routes, "PATIENCE_S", 0.001)
+    monkeypatch.setattr(routes, "START_TIMEOUT_S", 0.001)
     monkeypatch.setattr("osprotocol._blocking.call._CHECK_EVERY_S", 0.001)
     async with testing.connect() as client:
         with ThreadPoolExecutor(1) as pool:

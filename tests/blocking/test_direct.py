@@ -81,7 +81,7 @@ def test_no_changes_pile_up_while_nothing_watches(engine):
 
 
 def test_an_unused_handle_has_the_result_of_a_run_that_was_deleted_since(engine, monkeypatch):
-    monkeypatch.setattr("osprotocol._blocking.new_handles._DELAY_S", 3_600)
+    monkeypatch.setattr("osprotocol._blocking.new_handles._BATCH_DELAY_S", 3_600)
     run = blocking().start(doubled, 2)
     asyncio.run(finish(run.id))
     blocking().delete(run.id)
@@ -95,7 +95,7 @@ def test_a_handle_that_is_kept_follows_its_run_without_any_call(engine):
 
 
 def test_a_dropped_handle_does_not_make_the_store_listen(engine, monkeypatch):
-    monkeypatch.setattr("osprotocol._blocking.new_handles._DELAY_S", 3_600)
+    monkeypatch.setattr("osprotocol._blocking.new_handles._BATCH_DELAY_S", 3_600)
     run = blocking().start(doubled, 2)
     assert run.status == "pending"
     route, followed = run._route, []

@@ -10,7 +10,7 @@ FORK = """
 import osprotocol
 from tests.blocking.flows import doubled
 osprotocol.start(doubled, 1)
-osprotocol._foundation.platform._process = 0  # as in a child
+osprotocol._foundation.platform._last_pid = 0  # as in a child
 inherited = osprotocol._blocking.background._backgrounds[-1]
 inherited.pause()
 osprotocol.start(doubled, 2)

@@ -42,4 +42,4 @@ def test_a_dropped_handle_is_released_on_the_loop():
     weakref.finalize(run._held[0], lambda: released.put(threading.get_ident()))
     del run
     blocking().start(doubled, 2)
-    assert released.get(timeout=PATIENCE_S) == background.background().thread
+    assert released.get(timeout=PATIENCE_S) == background.background().thread_id

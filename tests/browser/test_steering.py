@@ -12,7 +12,7 @@ import pytest
 from playwright.async_api import expect
 
 from osprotocol import RunStatus
-from osprotocol.server.console.pages import many
+from osprotocol.server.console.pages import bulk_actions
 from tests.browser import flows
 from tests.browser.desk import EVERY_ROLE, Desk
 from tests.browser.gestures import asked, press
@@ -51,7 +51,7 @@ async def test_all_failures_of_one_reason_are_retried_from_the_first_page(
     late = await desk.client.create_run(flows.say, flows.Says(text="full", end="fail")).start()
     await late.wait()
     await expect(page.get_by_role("heading", level=1)).to_have_text(re.compile("^6 runs failed"))
-    monkeypatch.setattr(many, "PORTION", 2)
+    monkeypatch.setattr(bulk_actions, "BATCH_SIZE", 2)
     await page.get_by_role("dialog", name="Retry 5 runs?").get_by_role("button", name="Retry 5 runs").click()
     await expect(page.get_by_role("heading", level=1)).to_have_text("5 runs retried")
     assert [(await execution.refresh()).snapshot.successor is None for execution in (*runs, late)] == [False] * 5 + [

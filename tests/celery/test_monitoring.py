@@ -23,9 +23,9 @@ UNUSUAL = {
 }
 SHORT_LIMITS = """
     from osprotocol._foundation import limits
-    from osprotocol.celery import _pulse
+    from osprotocol.celery import _heartbeat
 
-    _pulse._SILENT_S, _pulse._FROZEN_S, limits.IDLE_HEARTBEAT_MS, limits.SILENT_WORKER_MS = 3, 4, 500, 3000
+    _heartbeat._SILENT_S, _heartbeat._FROZEN_S, limits.IDLE_HEARTBEAT_MS, limits.SILENT_WORKER_MS = 3, 4, 500, 3000
 """
 HOLDS_THE_GIL = """
     import ctypes

@@ -40,7 +40,7 @@ def show(osp, folder):
 @pytest.fixture
 def terminal(monkeypatch):
     for module in (output, runs):
-        monkeypatch.setattr(module, "on_terminal", lambda: True)
+        monkeypatch.setattr(module, "is_stdout_terminal", lambda: True)
 
 
 def lines_of(said):

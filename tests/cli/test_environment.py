@@ -6,7 +6,7 @@ import pytest
 from typer.main import get_command
 
 from osprotocol.cli.app import load
-from osprotocol.cli.environment import variables_of
+from osprotocol.cli.environment import options_by_variable
 
 
 @cache
@@ -22,8 +22,8 @@ def parsed(name, *words):
 def test_every_option_takes_the_value_of_its_variable(name, monkeypatch):
     command = command_of(name)
     options = {one.opts[0] for one in command.params if one.param_type_name == "option"}
-    assert {one.opts[0] for one in variables_of(command).values()} == options - {"--db", "--env-file"}
-    for variable, option in variables_of(command).items():
+    assert {one.opts[0] for one in options_by_variable(command).values()} == options - {"--db", "--env-file"}
+    for variable, option in options_by_variable(command).items():
         value = {"--log-format": "json"}.get(option.opts[0], "7")
         typed = parsed(name, option.opts[0], *([] if option.is_flag else [value]))
         with monkeypatch.context() as patched:

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from osprotocol.cli.json_log import to_line
+from osprotocol.cli.json_log import format_record
 from tests.cli.conftest import Osp
 from tests.cli.terminal import InBackground
 
@@ -107,7 +107,9 @@ def test_any_record_becomes_one_line_of_valid_json() -> None:
     circle: list[object] = []
     circle.append(circle)
     extra = {"level": "gold", "nan": float("nan"), "circle": circle, "user": {"password": "x", 1: b"\xff"}}
-    line = to_line(logging.makeLogRecord({"msg": "%d \ud800\u2028", "args": ("x",), "levelname": "INFO", **extra}))
+    line = format_record(
+        logging.makeLogRecord({"msg": "%d \ud800\u2028", "args": ("x",), "levelname": "INFO", **extra})
+    )
     fields = json.loads(line.encode())
     assert line.splitlines() == [line]
     assert (fields["level"], fields["extra_level"], fields["nan"]) == ("INFO", "gold", "nan")
@@ -122,13 +124,13 @@ def test_no_value_in_extra_stalls_or_loses_a_line() -> None:
     loop: dict[str, Any] = {}
     loop.update(dict.fromkeys("abcdefgh", loop))
     extra = {"loop": loop, "huge": 10**5_000, "changing": Changing(a=1), "twice": [[1]] * 2}
-    line = json.loads(to_line(logging.makeLogRecord(extra)))
+    line = json.loads(format_record(logging.makeLogRecord(extra)))
     assert [line[name] for name in extra] == [dict.fromkeys(loop, "<recursion>"), "<int>", "{'a': 1}", [[1], [1]]]
 
 
 def test_an_event_of_structlog_becomes_fields() -> None:
     """Its `wrap_for_formatter` passes the event as the message."""
     event = {"event": "paid", "order": 7, "name": "Ann", "api_key": "canary"}
-    line = json.loads(to_line(logging.makeLogRecord({"name": "shop", "msg": event})))
+    line = json.loads(format_record(logging.makeLogRecord({"name": "shop", "msg": event})))
     assert (line["message"], line["logger"], line["order"], line["extra_name"]) == ("paid", "shop", 7, "Ann")
     assert "canary" not in str(line)

@@ -8,8 +8,8 @@ import pytest
 
 _PROGRAM = """
 import ctypes, os, threading
-from osprotocol.cli.memory import share_memory
-share_memory()
+from osprotocol.cli.memory import use_single_malloc_arena
+use_single_malloc_arena()
 libc = ctypes.CDLL(None)
 libc.malloc.restype, libc.free.argtypes = ctypes.c_void_p, [ctypes.c_void_p]
 inside = threading.Barrier(8)

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from osprotocol._foundation.exit import process_exit
-from osprotocol.cli._collector import collector_paused
+from osprotocol.cli._collector import gc_paused
 
 APP = """
 import gc, os, weakref, osprotocol
@@ -69,6 +69,6 @@ def test_the_help_loads_no_runtime_and_no_engine():
 def test_the_collector_pauses_only_for_our_code_and_resumes_after_an_error(monkeypatch, is_ours, threads, is_paused):
     monkeypatch.setattr(process_exit, "is_ours", is_ours)
     monkeypatch.setattr(threading, "active_count", lambda: threads)
-    with pytest.raises(ImportError) as raised, collector_paused():
+    with pytest.raises(ImportError) as raised, gc_paused():
         raise ImportError(not gc.isenabled())
     assert (raised.value.args, gc.isenabled()) == ((is_paused,), True)

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from osprotocol import Limit, RetryLater, connect, task
-from osprotocol._terminal.display import Lines
+from osprotocol._terminal.display import LineDisplay
 from tests.processes.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -46,7 +46,7 @@ def test_queues_names_the_limit_and_the_reason(osp, queued):
 
 
 def test_a_followed_run_says_once_that_it_waits(queued, capsys):
-    lines = Lines()
+    lines = LineDisplay()
     lines.show(queued)
     lines.show(queued)
     assert capsys.readouterr().err.count("waits for limit 'carrier'") == 1

@@ -10,7 +10,14 @@ import pytest
 from osprotocol._http.address import find_token
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.sources import read_source, read_stdin_line
-from osprotocol.cli.values import duration, ending, input_of, moment, start_time, value_for
+from osprotocol.cli.values import (
+    parse_duration,
+    parse_end_time,
+    parse_input,
+    parse_past_time,
+    parse_start_time,
+    parse_value,
+)
 from osprotocol.errors import InvalidValueError
 
 TOPIC = {"type": "object", "properties": {"topic": {"type": "string"}}, "required": ["topic"]}
@@ -26,7 +33,7 @@ def test_a_file_standard_input_and_a_secret_mean_the_same_in_every_encoding(enco
     data = '{"topic": "Zoë 上"}\r\n'.encode(encoding)
     (tmp_path / "in.json").write_bytes(data)
     pipe(monkeypatch, data)
-    assert [input_of([word], TOPIC, "input") for word in (f"@{tmp_path}/in.json", "-")] == [{"topic": "Zoë 上"}] * 2
+    assert [parse_input([word], TOPIC, "input") for word in (f"@{tmp_path}/in.json", "-")] == [{"topic": "Zoë 上"}] * 2
     pipe(monkeypatch, "a上b\r\nmore\r\n".encode(encoding))  # in UTF-16, 上 has the byte of a line feed
     assert read_stdin_line() == "a上b"
     (tmp_path / "token").write_bytes("osp_abc\r\n".encode(encoding))
@@ -45,21 +52,21 @@ def test_a_file_in_another_encoding_is_rejected_with_its_line(tmp_path):
 def test_a_broken_json_file_is_an_error_with_line_and_column(word, text, tmp_path):
     (tmp_path / "in.JSON").write_text(text)
     with pytest.raises(InvalidValueError, match=r"in\.JSON.* at line 2 column \d+"):
-        input_of([word.format(tmp_path / "in.JSON")], TOPIC, "input")
+        parse_input([word.format(tmp_path / "in.JSON")], TOPIC, "input")
 
 
 @pytest.mark.parametrize("text", ['{"subject": 1}', "[1, 2]", '{"topics": ["a", "b"]}'])
 def test_a_json_file_that_names_no_argument_is_text_as_released_with_a_note(text, tmp_path, capsys):
     (tmp_path / "in.json").write_text(f"{text}\n")
-    assert input_of([f"@{tmp_path}/in.json"], TOPIC, "input") == {"topic": text}
+    assert parse_input([f"@{tmp_path}/in.json"], TOPIC, "input") == {"topic": text}
     assert "has no field 'topic'" in capsys.readouterr().err
 
 
 def test_a_json_file_with_a_misspelt_name_is_text_only_for_a_named_argument(tmp_path):
     (tmp_path / "in.json").write_text('{"topik": "a"}\n')
-    assert input_of([f"topic=@{tmp_path}/in.json"], TOPIC, "input") == {"topic": '{"topik": "a"}'}
+    assert parse_input([f"topic=@{tmp_path}/in.json"], TOPIC, "input") == {"topic": '{"topik": "a"}'}
     with pytest.raises(CommandError, match="to pass the file as text, use topic=@"):
-        input_of([f"@{tmp_path}/in.json"], TOPIC, "input")
+        parse_input([f"@{tmp_path}/in.json"], TOPIC, "input")
 
 
 @pytest.mark.parametrize("word", ['{"Topic": "Tokyo"}', '{"topic": "Tokyo",}'])
@@ -84,25 +91,29 @@ def test_a_broken_list_of_answers_is_not_read_as_lines(osp, folder, name):
     "text", ["2H", "120min", "1h 60m", "1H60M", "PT2H", "pt120m", "2 hours", "1,5h 30 Min", "7200"]
 )
 def test_a_duration_has_many_spellings(text):
-    assert duration(text, "--timeout") == timedelta(hours=2)
-    assert value_for(text, {"type": "string", "format": "duration"}, "input") == "PT2H"
+    assert parse_duration(text, "--timeout") == timedelta(hours=2)
+    assert parse_value(text, {"type": "string", "format": "duration"}, "input") == "PT2H"
 
 
 def test_eight_digits_that_form_a_date_are_that_date():
-    assert moment("20261226", "--since") == datetime(2026, 12, 26, tzinfo=UTC)
-    assert start_time("20310105", "--at") == ending("20310105", "--until") == datetime(2031, 1, 5).astimezone()
+    assert parse_past_time("20261226", "--since") == datetime(2026, 12, 26, tzinfo=UTC)
+    assert (
+        parse_start_time("20310105", "--at")
+        == parse_end_time("20310105", "--until")
+        == datetime(2031, 1, 5).astimezone()
+    )
     for kind in ("date", "date-time"):
-        assert value_for("20310105", {"type": "string", "format": kind}, "input") == "2031-01-05"
+        assert parse_value("20310105", {"type": "string", "format": kind}, "input") == "2031-01-05"
 
 
 @pytest.mark.parametrize("text", ["0900", "31536000", "20311305"])
 def test_other_bare_numbers_are_seconds(text):
-    assert start_time(text, "--at") == timedelta(seconds=int(text))
+    assert parse_start_time(text, "--at") == timedelta(seconds=int(text))
 
 
 @pytest.mark.parametrize("text", ["2031-01-05t08:00z", "2031-01-05 08:00 utc", "5 Jan 2031 9:00 europe/berlin"])
 def test_an_instant_may_name_its_zone_in_any_case(text):
-    assert start_time(text, "--at") == datetime(2031, 1, 5, 8, tzinfo=UTC)
+    assert parse_start_time(text, "--at") == datetime(2031, 1, 5, 8, tzinfo=UTC)
 
 
 def test_a_status_and_an_id_may_be_in_any_case(osp, waiting):

@@ -10,7 +10,7 @@ URL = "postgresql://ann:canary@db/shop"
 @pytest.mark.parametrize("is_terminal", [False, True])
 @pytest.mark.parametrize("url", [URL, "redis://:canary@cache", "smtps://ann@example.org:a@canary@mail"])
 def test_people_see_no_password(url, is_terminal, capsys, monkeypatch):
-    monkeypatch.setattr(output, "on_terminal", lambda: is_terminal)
+    monkeypatch.setattr(output, "is_stdout_terminal", lambda: is_terminal)
     for show in (output.say, output.write, output.write_piece):
         show(f"cannot reach {url}")
     output.write_table(["DETAIL"], [[output.to_json(url)]], "")

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-from osprotocol._client.current import leave
+from osprotocol._client.current import unregister
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
@@ -171,7 +171,7 @@ class Life:
         self.is_dead = True
         self.clock.forget()
         if self.client is not None:
-            leave(self.client)
+            unregister(self.client)
         engine = self.engine
         if engine is None:
             return

@@ -9,7 +9,7 @@ from pydantic import BaseModel, RootModel
 from typing_extensions import TypedDict
 
 from osprotocol._definition.parameters import Parameters
-from osprotocol.cli.values import input_of
+from osprotocol.cli.values import parse_input
 from osprotocol.errors import InvalidValueError
 
 
@@ -127,4 +127,4 @@ def test_a_workflow_of_two_parameters_takes_no_bare_dict():
     ],
 )
 def test_pairs_on_the_command_line_can_be_the_fields_of_the_argument(read, kind, words, argument):
-    assert read(kind, input_of(words, Parameters("job", {"event": kind}, {}).schema, "input")) == argument
+    assert read(kind, parse_input(words, Parameters("job", {"event": kind}, {}).schema, "input")) == argument

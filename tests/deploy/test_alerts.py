@@ -135,7 +135,7 @@ async def scrape():
         await client.schedule("nightly", timedelta(hours=1), alerted.create_run())
         await served.services.webhooks.set("crm", "https://crm.example.org/hook", [], by="tests")
         await client.pause_queue("unused")
-        served.app.state.metrics.notified("mail", False)
+        served.app.state.metrics.record_notification_try("mail", False)
         await served.token_of("prometheus")
         _, secret = await served.services.tokens.add("prometheus", "scrape", ("viewer",), by="tests")
         async with httpx2.AsyncClient(trust_env=False) as http:

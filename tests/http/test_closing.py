@@ -74,7 +74,7 @@ async def test_a_client_that_closes_right_after_its_server_leaves_no_connection_
                 stream = client._engine.stream
                 opened = asyncio.Event()
                 stream._is_wanted, stream._on_open = lambda: True, opened.set
-                stream.ensure()
+                stream.ensure_started()
                 await opened.wait()
                 await asyncio.gather(*(client.runs() for _ in range(_TURNS)))
             for _ in range(turns):
@@ -90,6 +90,6 @@ async def test_a_stream_that_nobody_listens_to_ends(monkeypatch: pytest.MonkeyPa
     async with site() as it, connect(it.served.url, token=await it.token()) as client:
         stream, opened = client._engine.stream, asyncio.Event()
         stream._is_wanted, stream._on_open = lambda: not opened.is_set(), opened.set
-        stream.ensure()
+        stream.ensure_started()
         await stream._task
         assert (opened.is_set(), stream.is_open, list(await client.runs())) == (True, False, [])

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from osprotocol import errors as e
-from osprotocol._http.address import find_token, read_address
+from osprotocol._http.address import find_token, parse_address
 from osprotocol.connect import connect
 from tests.http.servers import PERSON, asks, defined, echo, site
 from tests.patience import PATIENCE_S
@@ -28,7 +28,7 @@ def test_plain_http_to_another_machine_is_refused(url: str, monkeypatch: pytest.
 )
 def test_this_machine_and_https_are_taken(url: str) -> None:
     """Plain http to this machine is taken, and https to any."""
-    assert read_address(url).url == url.rstrip("/")
+    assert parse_address(url).url == url.rstrip("/")
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_a_url_that_is_none_is_refused(url: str) -> None:
 def test_a_url_of_a_megabyte_is_rejected(part: str) -> None:
     """A search for its password that backtracks would take hours."""
     with pytest.raises(e.InvalidOptionError):
-        read_address(f"http://{part * 1_000_000} ")
+        parse_address(f"http://{part * 1_000_000} ")
 
 
 def test_the_token_is_the_argument_then_the_variable_then_the_file(

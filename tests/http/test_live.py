@@ -73,7 +73,7 @@ async def test_many_handles_share_one_stream() -> None:
         for iterator in iterators:
             await anext(iterator)
         await until(lambda: all(execution.requests for execution in executions))
-        assert s.served.app.state.shared.hub.streams == 1
+        assert s.served.app.state.shared.hub.stream_count == 1
         for execution in executions:
             await execution.approve()
         assert [await execution.result for execution in executions] == ["approved"] * 5
@@ -109,10 +109,10 @@ async def test_events_that_come_together_are_one_question() -> None:
     async with site() as s, defined(many) as workflow:
         execution = await s.client.create_run(workflow).start()
         calls = s.client._engine.calls  # type: ignore[attr-defined]
-        before = calls.answered
+        before = calls.finished_count
         assert await execution.result == 7
         assert execution.progress.current == 1_000
-        assert calls.answered - before < execution.snapshot.event / 2
+        assert calls.finished_count - before < execution.snapshot.event / 2
 
 
 async def test_cancelling_who_awaits_leaves_the_run_alone() -> None:
@@ -201,21 +201,21 @@ async def test_a_server_that_is_gone_is_told_once(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """However often a watched run is asked for, the log says it once."""
-    monkeypatch.setattr("osprotocol._http.calls._PAUSES_S", ())
-    monkeypatch.setattr("osprotocol._http.watches._ASK_AGAIN_S", 0.001)
+    monkeypatch.setattr("osprotocol._http.transport._RETRY_DELAYS_S", ())
+    monkeypatch.setattr("osprotocol._http.watches._RETRY_DELAY_S", 0.001)
     async with site() as s, defined(asks) as workflow:
         execution = await s.client.create_run(workflow).start()
         engine = s.client._engine
         await s.served.close()
-        engine.watches.ask(execution.id)  # type: ignore[attr-defined]
-        before = engine.calls.answered  # type: ignore[attr-defined]
-        await until(lambda: engine.calls.answered > before + 5)  # type: ignore[attr-defined]
+        engine.watches.refresh(execution.id)  # type: ignore[attr-defined]
+        before = engine.calls.finished_count  # type: ignore[attr-defined]
+        await until(lambda: engine.calls.finished_count > before + 5)  # type: ignore[attr-defined]
     assert sum("cannot read run" in record.message for record in caplog.records) == 1
 
 
 async def test_a_reader_of_events_outlasts_a_server_that_is_long_gone(monkeypatch: pytest.MonkeyPatch) -> None:
     """Who reads events goes on with the next event when a server comes back, however long there was none."""
-    monkeypatch.setattr("osprotocol._http.calls._PAUSES_S", ())
+    monkeypatch.setattr("osprotocol._http.transport._RETRY_DELAYS_S", ())
     async with site() as s, defined(asks) as workflow:
         execution = await s.client.create_run(workflow).start()
         await until(lambda: execution.requests)
@@ -224,7 +224,7 @@ async def test_a_reader_of_events_outlasts_a_server_that_is_long_gone(monkeypatc
         further = asyncio.ensure_future(anext(events))
         await asyncio.sleep(0)
         await s.served.close()
-        await until(lambda: s.client._engine.calls.under_way == 0)  # type: ignore[attr-defined]
+        await until(lambda: s.client._engine.calls.in_flight_count == 0)  # type: ignore[attr-defined]
         await (await s.backend.get(execution.id)).approve(by="bo")
         await s.serve_again()
         assert (await further).cursor == seen[-1] + 1

@@ -6,7 +6,7 @@ import pytest
 from pydantic import ValidationError
 
 from osprotocol import __version__
-from osprotocol._http.problems import error_of
+from osprotocol._http.problems import error_from_problem
 from osprotocol._http.updates import load
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Event
@@ -41,7 +41,7 @@ def test_an_event_of_an_unknown_type_is_passed_on():
 
 
 def test_an_error_with_more_facts_keeps_its_class():
-    error = error_of({"code": "run-not-found", "facts": ["a", "added later"]} | NEW, "server")
+    error = error_from_problem({"code": "run-not-found", "facts": ["a", "added later"]} | NEW, "server")
     assert isinstance(error, RunNotFoundError)
 
 

@@ -43,7 +43,7 @@ async def test_an_answer_whose_confirmation_was_lost_counts_once() -> None:
 
 async def test_it_gives_up_after_some_tries(monkeypatch: pytest.MonkeyPatch) -> None:
     """When no answer comes through, it gives up after a few tries and says so."""
-    monkeypatch.setattr("osprotocol._http.calls._PAUSES_S", (0.0, 0.0, 0.0))
+    monkeypatch.setattr("osprotocol._http.transport._RETRY_DELAYS_S", (0.0, 0.0, 0.0))
     async with LossyProxy() as proxy, site(allow_hosts=(f"127.0.0.1:{proxy.port}",)) as s, defined(echo) as workflow:
         proxy.to = s.served.port
         async with connect(f"http://127.0.0.1:{proxy.port}", token=await s.token()) as client:
@@ -58,7 +58,7 @@ async def test_it_gives_up_after_some_tries(monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.slow
 async def test_a_call_waits_for_the_server_until_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """A call outlasts an outage at which other requests give up."""
-    monkeypatch.setattr("osprotocol._http.calls._PAUSES_S", (0.0,))
+    monkeypatch.setattr("osprotocol._http.transport._RETRY_DELAYS_S", (0.0,))
     async with LossyProxy() as proxy, site(allow_hosts=(f"127.0.0.1:{proxy.port}",)) as s, defined(replies) as workflow:
         proxy.to = s.served.port
         async with connect(f"http://127.0.0.1:{proxy.port}", token=await s.token()) as client:

@@ -8,7 +8,7 @@ from typing import Any, cast
 import pytest
 
 from osprotocol import RunStatus
-from osprotocol._http.calls import Calls
+from osprotocol._http.transport import Transport
 from osprotocol._http.watches import Watches
 from osprotocol.engine import Update
 from osprotocol.errors import UnreachableError
@@ -34,16 +34,16 @@ class _Caller:
 
 async def test_a_run_that_ended_while_its_start_was_answered_is_not_waited_for() -> None:
     """The live stream opened in between, and tells only what happens from then on."""
-    watches, caller = Watches(cast("Calls", _Server()), lambda: None), _Caller()
-    mark = watches.mark()
-    watches.ask_all()
+    watches, caller = Watches(cast("Transport", _Server()), lambda: None), _Caller()
+    mark = watches.generation()
+    watches.refresh_all()
     watches.add("2h8k1r", 1, caller.hear, mark)
     assert await caller.status is RunStatus.COMPLETED
 
 
 async def test_a_run_that_nobody_watches_any_more_is_not_asked_for_again(monkeypatch: pytest.MonkeyPatch) -> None:
     """The request under way ends by itself, and its failure starts no other."""
-    monkeypatch.setattr("osprotocol._http.watches._ASK_AGAIN_S", 0)
+    monkeypatch.setattr("osprotocol._http.watches._RETRY_DELAY_S", 0)
     asked = []
 
     class Gone:
@@ -52,8 +52,8 @@ async def test_a_run_that_nobody_watches_any_more_is_not_asked_for_again(monkeyp
             stop_watching()
             raise UnreachableError("http://localhost", "connection refused")
 
-    watches, caller = Watches(cast("Calls", Gone()), lambda: None), _Caller()
-    stop_watching = watches.add("2h8k1r", 1, caller.hear, watches.mark())
-    watches.ask("2h8k1r")
+    watches, caller = Watches(cast("Transport", Gone()), lambda: None), _Caller()
+    stop_watching = watches.add("2h8k1r", 1, caller.hear, watches.generation())
+    watches.refresh("2h8k1r")
     await asyncio.gather(*watches._tasks)
     assert len(asked) == 1

@@ -79,7 +79,7 @@ def _small_caches(monkeypatch: pytest.MonkeyPatch) -> None:
     # asyncio collects a hundred cancelled timers, each with its context, before it drops them.
     monkeypatch.setattr(asyncio.base_events, "_MIN_SCHEDULED_TIMER_HANDLES", 0)
     monkeypatch.setattr(asyncio.base_events, "_MIN_CANCELLED_TIMER_HANDLES_FRACTION", 0)
-    mcp_mount._load()  # or the server imports it in a thread, during the rounds
+    mcp_mount._import_mcp_module()  # or the server imports it in a thread, during the rounds
     from_json(to_json([f"text {number}" for number in range(_STRINGS)]))
 
 

@@ -143,16 +143,16 @@ async def test_a_connection_that_comes_while_a_server_stops(
     """It is closed: nobody waits for it until the grace time is over."""
     address: list[tuple[str, int]] = []
     late: list[socket.socket] = []
-    shutdown = serve._Server.shutdown
+    shutdown = serve._UvicornServer.shutdown
 
-    async def shutdown_later(self: serve._Server, sockets: list[socket.socket] | None = None) -> None:
+    async def shutdown_later(self: serve._UvicornServer, sockets: list[socket.socket] | None = None) -> None:
         late.append(socket.create_connection(address[0]))
         for _ in range(turns):
             await asyncio.sleep(0)
         await shutdown(self, sockets)
 
-    monkeypatch.setattr(serve._Server, "shutdown", shutdown_later)
-    monkeypatch.setattr(serve, "_GRACE_S", 3_600)  # a test that waits for it does not end
+    monkeypatch.setattr(serve._UvicornServer, "shutdown", shutdown_later)
+    monkeypatch.setattr(serve, "_CLOSE_GRACE_S", 3_600)  # a test that waits for it does not end
     async with connect(tmp_path / "runs.db", worker=False) as client:
         services = Services(client._engine.database)  # type: ignore[attr-defined]
         async with serve.serving(client, services, ServerSettings(port=0)) as settings:

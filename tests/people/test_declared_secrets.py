@@ -10,7 +10,7 @@ from pydantic import BaseModel, Field, RootModel
 from osprotocol import Context, connect, step, workflow
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol.server.auth.redaction import redact_request
-from osprotocol.server.channels.slack.messages import data_of
+from osprotocol.server.channels.slack.messages import payload_text_of
 from tests.browser.desk import until_open
 from tests.served import Served
 from tests.server.console.visits import listed
@@ -70,7 +70,7 @@ async def test_only_viewers_and_the_export_lack_the_secret(client, editable):
         request = await it.question(run := await it.start("operator", "card", editable))
         viewer, approver, admin = [await it.browser(one) for one in ("viewer", "approver", "admin")]
         found = [listed((await one.get("/inbox?view=all&text=canary")).text) for one in (viewer, approver)]
-        assert (found, data_of(request)) == ([[], [request.id]], None)
+        assert (found, payload_text_of(request)) == ([[], [request.id]], None)
         await request.approve(
             by="approver", value=request.payload | {"cards": [{"PIN": "canary2"}]} if editable else None
         )

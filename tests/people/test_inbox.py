@@ -41,7 +41,7 @@ async def test_the_filter_finds_requests_beyond_a_full_inbox_and_stays_while_pag
         ids = [(await asked(it, *one)).id for one in given]
         browser = await it.browser("approver")
         monkeypatch.setattr(eligibility, "MAX_INBOX_REQUESTS", 2)
-        monkeypatch.setattr(inbox, "_SHOWN", 1)
+        monkeypatch.setattr(inbox, "_PAGE_SIZE", 1)
         first = (await browser.get("/inbox", params={"workflow": "guarded", "text": "& MÜLLER"})).text
         second = (await browser.get(html.unescape(re.search(r'href="([^"]+)">More', first)[1]))).text
         assert listed(first) + listed(second) == ids[3:]

@@ -7,7 +7,7 @@ import pytest
 from osprotocol import connect, errors, testing
 from osprotocol._client.engine_access import engine_of
 from osprotocol._lifecycle.interrupts import is_interrupt
-from osprotocol._text.refusals import is_refusal
+from osprotocol._text.refusals import sounds_like_no
 from osprotocol.engine import RequestFilter
 from tests.people.interrupts import beside, pay
 from tests.served import Served
@@ -125,4 +125,4 @@ def test_refusals_are_recognized_as_people_type_them():
     refusals = ["no", " No. ", "N", "no, too much", "Don’t", "do not pay", "REJECTED", "False", "cancel", "nein"]
     refusals += ["nope", "don't", "I do not approve", "we cannot pay", "I won't", "this is not ours", "👎"]
     others = ["yes", "Nora", "November", "pay now", "", "pay, and do not tell", False, {"no": 1}]
-    assert list(filter(is_refusal, refusals + others)) == refusals
+    assert list(filter(sounds_like_no, refusals + others)) == refusals

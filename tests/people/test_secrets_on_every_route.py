@@ -13,7 +13,7 @@ from pydantic import BaseModel, Field
 from typing_extensions import TypedDict
 
 from osprotocol import Context, TerminalError, current_step, step, task, workflow
-from osprotocol.server.console.pages.run_tabs import HISTORY, TABS
+from osprotocol.server.console.pages.run_tabs import HISTORY_FILTERS, TABS
 from tests.server.agents.calls import a2a, call
 from tests.server.security.permissions import declared
 from tests.server.security.world import ROLES, RawStream, World, world
@@ -29,7 +29,7 @@ KINDS = {
 }
 """Each secret is ``canary-KIND``. Nobody sees that of the kind ``argument``, because it is not stored."""
 QUERIES = {
-    "/runs/{run_id}": [f"?tab={tab}" for tab in (*TABS, *HISTORY)],
+    "/runs/{run_id}": [f"?tab={tab}" for tab in (*TABS, *HISTORY_FILTERS)],
     "/runs": ["", "?arguments=canary"],
     "/api/v1/runs": ["", "?arguments=canary"],
     "/api/v1/events": ["?limit=200", "?after=200&limit=200"],

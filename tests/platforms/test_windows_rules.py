@@ -72,7 +72,7 @@ def test_a_device_name_may_have_an_extension():
 @pytest.fixture
 def retry_while_busy(monkeypatch):
     monkeypatch.setattr(database, "system", windows)
-    monkeypatch.setattr(database, "stand_still", lambda seconds: None)
+    monkeypatch.setattr(database, "blocking_sleep", lambda seconds: None)
     return database.retry_while_busy
 
 
@@ -91,10 +91,10 @@ def test_a_rename_that_keeps_failing_raises(retry_while_busy):
 def test_the_ctrl_c_behind_a_supervisors_sigterm_is_not_a_second_one(monkeypatch, is_supervised, presses):
     monkeypatch.setattr(interrupt, "is_supervised", lambda: is_supervised)
     interrupts = interrupt.Interrupts()
-    interrupts.received, interrupts._stop_at_once = signal.SIGTERM, Mock()
+    interrupts.received, interrupts._exit_immediately = signal.SIGTERM, Mock()
     for _ in range(presses):
         interrupts._on_signal(signal.SIGINT, None)
-    assert interrupts._stop_at_once.call_count == 1
+    assert interrupts._exit_immediately.call_count == 1
 
 
 def files_with(pattern):

@@ -78,7 +78,7 @@ class Burst:
         client.url = self.url
         self.clients.append(client)
         await client.open()
-        for watcher in client._serving:  # the scripted people, who read each request
+        for watcher in client._background_tasks:  # the scripted people, who read each request
             watcher.cancel()
         return client
 

@@ -62,7 +62,7 @@ class SharedClient(VirtualClient):
 
     url: str
 
-    async def _open_engine_here(self) -> Engine:
+    async def _open_test_engine(self) -> Engine:
         settings = {**self._settings, "durability": "off", "clock": self.clock, "ids": self.ids}
         engine = await connect_hooked(self.url, purpose="test", **settings)._open_engine()
         if isinstance(self.clock, SharedClock):

@@ -32,7 +32,7 @@ def repeat(times: int) -> str:
 
 @pytest.fixture
 def runs(url, monkeypatch):
-    monkeypatch.setattr(direct, "_QUICK_S", 3_600)
+    monkeypatch.setattr(direct, "_BRIEF_WAIT_S", 3_600)
     blocking().runs()
     return blocking()
 
@@ -153,7 +153,7 @@ def test_an_interrupted_start_leaves_the_callers_connection_usable(runs, server,
 
 
 def test_a_timeout_holds_while_the_server_does_not_answer(runs, url, server, monkeypatch):
-    monkeypatch.setattr(direct, "_QUICK_S", 0.05)
+    monkeypatch.setattr(direct, "_BRIEF_WAIT_S", 0.05)
     run = runs.start(share, 1)
     with psycopg.connect(server.url) as owner:
         owner.execute(f"LOCK TABLE {url.rpartition('=')[2]}.journal")

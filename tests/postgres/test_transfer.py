@@ -112,7 +112,7 @@ async def test_the_key_of_a_start_that_joined_is_moved_and_backed_up(tmp_path: P
 async def test_an_interrupted_move_is_done_again(tmp_path: Path, url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Before it has all arrived nothing is there; after that only the file has to say so."""
     waiting = await fill(tmp_path / "runs.db")
-    for place in ("_count_on", "QUERIES"):  # before the server's commit, and after it
+    for place in ("_advance_sequences", "QUERIES"):  # before the server's commit, and after it
         with monkeypatch.context() as patched:
             patched.setattr(_transfer, place, {})
             with pytest.raises((TypeError, KeyError)):

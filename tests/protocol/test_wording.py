@@ -9,7 +9,7 @@ from osprotocol.errors import _wording
 @pytest.mark.parametrize("attempts", [1, 3])
 def test_the_message_of_a_failed_step_gives_the_type_of_its_cause(attempts: int) -> None:
     error = errors.StepFailedError("r1", "pay", "CardError", "declined: no funds", attempts)
-    assert _wording.step_error_type(str(error)) == "CardError"
+    assert _wording.parse_step_error_type(str(error)) == "CardError"
 
 
 def test_the_message_of_a_failed_child_gives_every_workflow_that_it_quotes() -> None:

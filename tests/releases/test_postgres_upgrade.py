@@ -97,7 +97,7 @@ def test_a_transaction_that_is_not_in_the_way_is_not_named(url, reader, monkeypa
 
 def test_a_session_whose_transactions_end_is_not_named(url, reader, monkeypatch):
     monkeypatch.setattr(migrations, "_RETRY_WINDOW_S", 0)
-    monkeypatch.setattr(migrations, "stand_still", lambda _: (reader.commit(), reader.execute("TABLE runs")))
+    monkeypatch.setattr(migrations, "blocking_sleep", lambda _: (reader.commit(), reader.execute("TABLE runs")))
     with pytest.raises(StoreError, match="constant traffic on runs"):
         migrations.migrate_and_grant(url, [])
 

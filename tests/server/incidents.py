@@ -32,7 +32,7 @@ async def get(made, path, person="operator"):
 
 
 async def diagnosis(made):
-    return [finding for check in doctor._checks_of(made.client) for finding in await check.run()]
+    return [finding for check in doctor._client_checks(made.client) for finding in await check.run()]
 
 
 async def lanes(made, name, person="operator"):

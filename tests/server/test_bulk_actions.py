@@ -7,12 +7,12 @@ from contextlib import asynccontextmanager
 import pytest
 
 from osprotocol import Cancel, Context, Retry, connect, step, testing, workflow
-from osprotocol._client import verdict
+from osprotocol._client import cancel_verdict
 from osprotocol._client.bulk import ACTION_BY_NAME
 from osprotocol._foundation import limits
 from osprotocol.cli import main
 from osprotocol.errors import ChildFailedError, InvalidOptionError
-from osprotocol.server.console.pages import many
+from osprotocol.server.console.pages import bulk_actions
 from tests.http.servers import PERSON, Served
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.harness import connect_shared, empty_databases
@@ -27,7 +27,7 @@ effects: list[str] = []
 def small_batches(monkeypatch):
     effects.clear()
     monkeypatch.setattr(limits, "PAGE_SIZE", BATCH)
-    monkeypatch.setattr(many, "PORTION", BATCH)
+    monkeypatch.setattr(bulk_actions, "BATCH_SIZE", BATCH)
 
 
 @step
@@ -189,7 +189,7 @@ async def test_a_veto_does_not_cover_a_selected_child():
 
 
 async def test_a_child_waits_for_a_verdict_that_no_worker_has_given_yet(monkeypatch):
-    monkeypatch.setattr(verdict, "_JUDGED_S", 0)
+    monkeypatch.setattr(cancel_verdict, "_VERDICT_TIMEOUT_S", 0)
     async with testing.connect(autojump=False, worker=False) as client:
         async with testing.connect(beside=client):
             await allowing.start()

@@ -125,7 +125,7 @@ async def test_a_slack_message_that_cannot_be_updated_keeps_no_other_outdated(fa
 async def test_the_connection_to_slack_survives_errors(faults: Faults, monkeypatch) -> None:
     monkeypatch.setattr(socket, "_CHECK_INTERVAL_S", 0)
     async with desk() as it:
-        connection = socket.Socket(it.board.slack, lambda _: faults.fail())
+        connection = socket.SocketModeListener(it.board.slack, lambda _: faults.fail())
         faults.inject(connection._client, "connect_to_new_endpoint")
         connection._dispatch({})
         keeping = asyncio.create_task(connection.keep_open())
@@ -140,17 +140,17 @@ async def test_a_bad_event_delays_no_other_in_live_streams(faults: Faults, monke
     async with testing.connect() as client:
         live = hub.Hub(engine_of(client), ServerSettings())
         await live.subscribe(SimpleNamespace(name="ann"), None)
-        faults.inject(hub, "Entry", lambda event: event.type != "run.completed")
+        faults.inject(hub, "EncodedEvent", lambda event: event.type != "run.completed")
         await (await quick.start()).result
         newest = await live.newest_cursor()
-        await until(lambda: live._head == newest)
+        await until(lambda: live._head_cursor == newest)
         await live.close()
         assert faults.logged == 1
 
 
 @pytest.mark.slow
 async def test_a_client_survives_errors_in_its_stream_and_its_reads(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(watches, "_ASK_AGAIN_S", 0.001)
+    monkeypatch.setattr(watches, "_RETRY_DELAY_S", 0.001)
     faults.inject(HttpEngine, "_on_message", lambda *_: not faults.raised)
     async with site() as here, defined(asks) as workflow:
         execution = await here.client.create_run(workflow).start()

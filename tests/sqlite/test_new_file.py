@@ -23,7 +23,7 @@ def test_who_opens_a_new_file_waits_for_whoever_is_making_it(tmp_path: Path, mon
         waited.append(seconds)
         other.execute("ROLLBACK")
 
-    monkeypatch.setattr(database, "stand_still", the_other_finishes)
+    monkeypatch.setattr(database, "blocking_sleep", the_other_finishes)
     open_store(path).close()
     other.close()
     assert len(waited) == 1

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, closing
 import apsw
 import pytest
 
-from osprotocol._services.incidents import alerts, survey
+from osprotocol._services.incidents import alerts, health_snapshot
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._sqlite import wal
 from tests.server.incidents import diagnosis, get, samples
@@ -20,7 +20,7 @@ NOTABLE = 1 << 20
 
 @pytest.fixture(autouse=True)
 def _small_and_quick(monkeypatch):
-    monkeypatch.setattr(survey, "_NOTABLE_LOG_BYTES", NOTABLE)
+    monkeypatch.setattr(health_snapshot, "_NOTABLE_LOG_BYTES", NOTABLE)
     monkeypatch.setattr(wal, "_RETRY_DELAY_S", 0)
 
 
@@ -44,7 +44,10 @@ async def held_log():
 
 
 async def kinds(made, workflows=None):
-    return [incident.kind for incident in find_incidents(await survey.take_survey(made.services.database), workflows)]
+    return [
+        incident.kind
+        for incident in find_incidents(await health_snapshot.take_health_snapshot(made.services.database), workflows)
+    ]
 
 
 async def test_the_doctor_the_console_and_the_metrics_report_it():
@@ -56,7 +59,7 @@ async def test_the_doctor_the_console_and_the_metrics_report_it():
 
 async def test_it_is_announced_with_its_remedy_after_five_minutes():
     async with held_log() as (made, _):
-        incidents = find_incidents(await survey.take_survey(made.services.database), is_admin=False)
+        incidents = find_incidents(await health_snapshot.take_health_snapshot(made.services.database), is_admin=False)
     [news] = alerts.due_notifications(alerts.evaluate({}, incidents, 0), incidents, 300_000_000)
     assert "end the read transaction" in news.advice
 

@@ -3,11 +3,11 @@
 from datetime import UTC, datetime
 
 from osprotocol import LogLine
-from osprotocol._terminal.display import Bar
+from osprotocol._terminal.display import BarDisplay
 
 
 def test_items_that_fail_in_the_same_place_share_one_traceback(capsys):
-    bar = Bar()
+    bar = BarDisplay()
     for number, place in enumerate((7, 7, 9)):
         traceback = f'Traceback:\n  File "load.py", line {place}, in parse\nValueError: {number}'
         fields = {"traceback": traceback}

@@ -34,8 +34,8 @@ async def parent(ctx: Context) -> int:
 
 @pytest.fixture(autouse=True)
 def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("osprotocol.testing.stuck._LOOK_S", 0.001)
-    monkeypatch.setattr("osprotocol.testing.stuck._PATIENCE_S", 0)
+    monkeypatch.setattr("osprotocol.testing.stuck._POLL_S", 0.001)
+    monkeypatch.setattr("osprotocol.testing.stuck._TIMEOUT_S", 0)
 
 
 @asynccontextmanager

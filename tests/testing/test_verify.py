@@ -570,13 +570,13 @@ async def quiet(ctx: Context) -> None:
 
 async def test_a_simulated_crash_is_not_an_error_for_the_log(caplog, monkeypatch) -> None:
     """On a busy machine, the writer hears of the crashed commit after the restart has begun, and reports its error."""
-    errors, on_group = [], Trial._on_group
+    errors, on_group = [], Trial._after_commit
 
     def note_errors(trial, group):
         errors.extend(operation.error for operation in group.operations if operation.error)
         on_group(trial, group)
 
-    monkeypatch.setattr(Trial, "_on_group", note_errors)
+    monkeypatch.setattr(Trial, "_after_commit", note_errors)
     monkeypatch.setattr("osprotocol.testing.trials.drop", drop_when_drained)
     await testing.verify(quiet)
     ErrorLog().report("cannot store a change", errors[0])

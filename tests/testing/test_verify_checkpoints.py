@@ -128,7 +128,7 @@ every_kind = pytest.mark.parametrize("kind", ["sync", "async", "process", "task"
 @pytest.fixture
 def _few_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
     """Nothing varies in these steps, and each round may start processes."""
-    monkeypatch.setattr(verification, "_ROUNDS", 1)
+    monkeypatch.setattr(verification, "_CONFIRMATION_ROUNDS", 1)
 
 
 # ------------------------------------------------------------------ what it finds

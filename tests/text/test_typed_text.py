@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from osprotocol._text.dates import read_date, read_moment, read_time
-from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number, unambiguous
+from osprotocol._text.dates import parse_date, parse_datetime, parse_time
+from osprotocol._text.numbers import AmbiguousError, DecimalMark, decimal_mark, parse_number, unambiguous
 
-MARKS: tuple[Mark, ...] = (".", ",", None)
+MARKS: tuple[DecimalMark, ...] = (".", ",", None)
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ MARKS: tuple[Mark, ...] = (".", ",", None)
         ("de-CH", None), ("es-MX", None), ("en-DE", None), ("C.UTF-8", None), ("*", None), ("", None),
     ],
 )  # fmt: skip
-def test_a_language_tells_the_decimal_mark_only_where_it_has_one(language: str, mark: Mark) -> None:
+def test_a_language_tells_the_decimal_mark_only_where_it_has_one(language: str, mark: DecimalMark) -> None:
     assert decimal_mark(language) == mark
 
 
@@ -32,7 +32,7 @@ def test_a_language_tells_the_decimal_mark_only_where_it_has_one(language: str, 
     ],
 )  # fmt: skip
 def test_a_number_with_one_meaning_is_read_in_every_language(typed: str, number: str) -> None:
-    assert {read_number(typed, mark) for mark in MARKS} == {number}
+    assert {parse_number(typed, mark) for mark in MARKS} == {number}
 
 
 @pytest.mark.parametrize(
@@ -40,31 +40,31 @@ def test_a_number_with_one_meaning_is_read_in_every_language(typed: str, number:
 )
 def test_what_is_no_number_is_refused(typed: str) -> None:
     with pytest.raises(ValueError, match="must be a number"):
-        read_number(typed, ",")
+        parse_number(typed, ",")
 
 
 @pytest.mark.parametrize(("typed", "mark"), [("1.125", ","), ("1,125", "."), ("1.125", None), ("1,125", None)])
-def test_a_number_with_two_meanings_is_asked_about(typed: str, mark: Mark) -> None:
+def test_a_number_with_two_meanings_is_asked_about(typed: str, mark: DecimalMark) -> None:
     """Each of the two that the question offers is then read."""
     with pytest.raises(AmbiguousError) as asked:
-        read_number(typed, mark)
+        parse_number(typed, mark)
     offered = str(asked.value).partition("type ")[2].split(" or ")
-    assert [float(read_number(one, mark)) for one in offered] == [1125, 1.125]
+    assert [float(parse_number(one, mark)) for one in offered] == [1125, 1.125]
 
 
 def test_the_reader_s_own_decimal_mark_is_not_asked_about() -> None:
-    assert (read_number("1.250", "."), read_number("1,250", ",")) == ("1.250", "1.250")
+    assert (parse_number("1.250", "."), parse_number("1,250", ",")) == ("1.250", "1.250")
 
 
 @pytest.mark.parametrize(("typed", "mark"), [("1.000", ","), ("1,000", "."), ("1 000", None), ("1000,00", ".")])
-def test_a_whole_number_may_be_grouped(typed: str, mark: Mark) -> None:
-    assert read_number(typed, mark, whole=True) == "1000"
+def test_a_whole_number_may_be_grouped(typed: str, mark: DecimalMark) -> None:
+    assert parse_number(typed, mark, whole=True) == "1000"
 
 
 @pytest.mark.parametrize(("typed", "mark"), [("1.000", "."), ("1,000", ","), ("1,000", None), ("12,5", ",")])
-def test_a_whole_number_is_not_guessed(typed: str, mark: Mark) -> None:
+def test_a_whole_number_is_not_guessed(typed: str, mark: DecimalMark) -> None:
     with pytest.raises(ValueError, match="must be a whole number"):
-        read_number(typed, mark, whole=True)
+        parse_number(typed, mark, whole=True)
 
 
 @pytest.mark.parametrize(
@@ -78,19 +78,19 @@ def test_no_number_is_written_with_two_meanings(number: str, shown: str) -> None
     "typed", ["2030-12-24", "2030/12/24", "24.12.2030", "12/24/2030", "24 Dec 2030", "December 24, 2030"]
 )
 def test_a_date_with_one_meaning_is_read_in_every_language(typed: str) -> None:
-    assert {read_date(typed, mark) for mark in MARKS} == {"2030-12-24"}
+    assert {parse_date(typed, mark) for mark in MARKS} == {"2030-12-24"}
 
 
 def test_day_and_month_are_not_guessed() -> None:
-    assert read_date("3.4.2030", ",") == "2030-04-03"
+    assert parse_date("3.4.2030", ",") == "2030-04-03"
     with pytest.raises(AmbiguousError, match="2030-04-03 for 3 April or 2030-03-04 for 4 March"):
-        read_date("3/4/2030", ".")
+        parse_date("3/4/2030", ".")
 
 
 @pytest.mark.parametrize("typed", ["30.2.2030", "3/4/30", "tomorrow", "2030-13-01"])
 def test_what_is_no_date_is_refused(typed: str) -> None:
     with pytest.raises(ValueError, match="must be a date"):
-        read_date(typed, ",")
+        parse_date(typed, ",")
 
 
 @pytest.mark.parametrize(
@@ -101,13 +101,13 @@ def test_what_is_no_date_is_refused(typed: str) -> None:
     ],
 )  # fmt: skip
 def test_a_time_is_read(typed: str, time: str) -> None:
-    assert read_time(typed) == time
+    assert parse_time(typed) == time
 
 
 @pytest.mark.parametrize("typed", ["24:00", "13 pm", "9", "9:30 CST"])
 def test_what_is_no_time_is_refused(typed: str) -> None:
     with pytest.raises(ValueError, match="must be a time"):
-        read_time(typed)
+        parse_time(typed)
 
 
 @pytest.mark.parametrize(
@@ -119,10 +119,10 @@ def test_what_is_no_time_is_refused(typed: str) -> None:
     ],
 )  # fmt: skip
 def test_a_moment_has_the_offset_of_its_zone_on_that_day(typed: str, zone: str, offset: str) -> None:
-    assert read_moment(typed, ",", zone) == f"2030-07-24T18:00:00{offset}"
+    assert parse_datetime(typed, ",", zone) == f"2030-07-24T18:00:00{offset}"
 
 
 @pytest.mark.parametrize(("day", "problem"), [("2030-10-27", "occurs twice"), ("2030-03-31", "does not exist")])
 def test_a_time_at_which_the_clocks_change_is_asked_about(day: str, problem: str) -> None:
     with pytest.raises(ValueError, match=problem):
-        read_moment(f"{day}T02:30", ",", "Europe/Berlin")
+        parse_datetime(f"{day}T02:30", ",", "Europe/Berlin")

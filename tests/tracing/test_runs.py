@@ -22,7 +22,7 @@ from sqlalchemy import create_engine
 from sqlalchemy.orm import sessionmaker
 
 from osprotocol import Context, Retry, RunOptions, connect, current_step, step, task, testing, workflow
-from osprotocol.cli.json_log import to_line
+from osprotocol.cli.json_log import format_record
 from tests.postgres.clock import SharedClock
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.harness import PostgresHarness, empty_databases
@@ -285,7 +285,7 @@ async def test_a_transactional_step_has_a_span(opened: Any, traces: Recording, t
 async def test_a_json_log_line_names_the_span_of_its_step(opened: Any, traces: Recording) -> None:
     @task(name="t.logging")
     async def logs() -> str:
-        return to_line(logging.makeLogRecord({"msg": "paid", "run_id": "r"}))
+        return format_record(logging.makeLogRecord({"msg": "paid", "run_id": "r"}))
 
     async with opened():
         line = json.loads(await (await logs.start()).result)

@@ -1,7 +1,7 @@
 """Provides the thread, event loop and clients that execute blocking calls when the program has no loop for them.
 
-`background` returns the process's `Background`, which the first call starts. It keeps one async client for each target
-(a database or server) that is in use, and `OwnRoute` in `routes.py` sends calls to it.
+`background` returns the process's `BackgroundLoop`, which the first call starts. It keeps one async client for each
+target (a database or server) that is in use, and `BackgroundRoute` in `routes.py` sends calls to it.
 
 Most of the module keeps that thread safe in web servers. It pauses the thread around a fork, lets a forked child start
 its own, and closes the clients at exit. It uses real threads and locks even if gevent has patched `threading`. A lock
@@ -26,12 +26,12 @@ import osprotocol._engine.signals
 import osprotocol._sqlite.locks  # noqa: F401 - see `at_fork` below
 from osprotocol._blocking.call import has_green_threads, is_greenlet
 from osprotocol._blocking.forks import held_lock, unpatched
-from osprotocol._blocking.new_handles import NewHandles
+from osprotocol._blocking.new_handles import NewHandleQueue
 from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.clock import keep_ticking, monotonic_s
-from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
+from osprotocol._foundation.platform import after_any_fork, at_fork, check_for_fork
 from osprotocol._runtime import django_connections
 from osprotocol._sqlite.database import BUSY_TIMEOUT_MS, file_identity
 from osprotocol._tracing.error_log import ErrorLog
@@ -39,18 +39,18 @@ from osprotocol.client import Client
 from osprotocol.connect import connect
 
 if TYPE_CHECKING:
-    from osprotocol._blocking.direct import Direct
+    from osprotocol._blocking.direct import DirectStarter
 
-_PAUSE_S: Final = BUSY_TIMEOUT_MS / 1_000 + 5
+_PAUSE_TIMEOUT_S: Final = BUSY_TIMEOUT_MS / 1_000 + 5
 """How long a fork waits for the work in progress. This is longer than a commit waits for a locked SQLite file."""
-_CLOSE_S: Final = 5.0
+_CLOSE_TIMEOUT_S: Final = 5.0
 """How long to wait for the clients to close. Giving up loses nothing, since a call returns only once its work is
 stored."""
 _RELEASE_EVERY_S: Final = 1.0
-"""How often the loop releases the objects of freed handles. See `Background.keep`."""
+"""How often the loop releases the objects of freed handles. See `BackgroundLoop.clear_when_freed`."""
 
 
-class _Shared:
+class _SharedClient:
     """The async client for one target, which connects once and is shared by all calls.
 
     Create it on the background loop.
@@ -61,7 +61,7 @@ class _Shared:
             their sake.
 
     Attributes:
-        users: how many calls and streams are using the client.
+        use_count: how many calls and streams are using the client.
         engine: the client's engine. It is None while the client connects, and if connecting has failed.
         direct: the fast path for starts (see `direct.py`), or None if this client has none.
         opening: the task that connects, whose result is the client.
@@ -70,10 +70,10 @@ class _Shared:
     def __init__(self, target: Target, release_dropped: Callable[[], None]) -> None:
         self.target = target
         self._release_dropped = release_dropped
-        self.users = 0
+        self.use_count = 0
         self.engine: Any = None
-        self.direct: Direct | None = None
-        self._file: tuple[int, int] | None = None
+        self.direct: DirectStarter | None = None
+        self._file_identity: tuple[int, int] | None = None
         """The identity that the SQLite file had when it was opened, or None for other targets."""
         self.opening = asyncio.get_running_loop().create_task(self._open(target), context=Context())
 
@@ -86,22 +86,22 @@ class _Shared:
             self.engine.callbacks.run_in_thread = _in_new_thread
             # If the program has its own client for this target, that client calls the workflows' declared callbacks.
             self.engine.callbacks.is_secondary = lambda: _is_connected_to(target)
-        self._file = None if self.path is None else file_identity(self.path)
+        self._file_identity = None if self.path is None else file_identity(self.path)
         # Only an embedded engine has a store. The engine for a server does not.
         if hasattr(self.engine, "store"):
             self.engine.router.feed.release_dropped = self._release_dropped
             self.direct = None if has_green_threads() else self._new_direct(client)
         return client
 
-    def _new_direct(self, client: Client) -> Direct | None:
+    def _new_direct(self, client: Client) -> DirectStarter | None:
         # Import here, so that a client over HTTP does not load the embedded engine.
-        from osprotocol._blocking.direct import Direct, SqliteDirect
+        from osprotocol._blocking.direct import DirectStarter, SqliteDirectStarter
 
-        path, file = self.path, self._file
+        path, file = self.path, self._file_identity
         if path is None:
-            return Direct(self.engine)
+            return DirectStarter(self.engine)
         try:
-            return SqliteDirect(self.engine, NewHandles(client), lambda: file_identity(path) == file)
+            return SqliteDirectStarter(self.engine, NewHandleQueue(client), lambda: file_identity(path) == file)
         except RuntimeError:
             # Python 3.12 cannot start the writer's thread in an `atexit` function. Starts then go through the loop,
             # which does not need that thread.
@@ -118,7 +118,7 @@ class _Shared:
         """Whether new calls may use the client. False if connecting has failed, or the file was deleted or replaced."""
         if not self.opening.done():
             return True
-        return self.engine is not None and (self.path is None or file_identity(self.path) == self._file)
+        return self.engine is not None and (self.path is None or file_identity(self.path) == self._file_identity)
 
     @property
     def is_in_sqlite(self) -> bool:
@@ -185,48 +185,48 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-class Background:
+class BackgroundLoop:
     """An event loop in a real thread that does not keep the process alive, and the clients on that loop.
 
-    Only that thread uses the clients. `client` and `keep` must be called on the loop, and the other public methods from
-    other threads.
+    Only that thread uses the clients. `client` and `clear_when_freed` must be called on the loop, and the other public
+    methods from other threads.
 
     Attributes:
         loop: the event loop.
-        thread: the id of the loop's thread, from `threading.get_ident`.
+        thread_id: the id of the loop's thread, from `threading.get_ident`.
         is_green: whether gevent had patched `threading` when this object was created.
-        brief_calls: how many blocks of `leaving_nothing` are using this object.
+        temporary_uses: how many blocks of `temporary_background` are using this object.
     """
 
     def __init__(self) -> None:
         self.is_green = has_green_threads()
-        self.thread: int | None = None
-        self._shared_by_target: dict[Target, _Shared] = {}
+        self.thread_id: int | None = None
+        self._shared_by_target: dict[Target, _SharedClient] = {}
         """The clients that new calls use. Other threads read this dict, so it is replaced instead of modified."""
-        self._unclosed: set[_Shared] = set()
+        self._unclosed: set[_SharedClient] = set()
         """All clients whose closing has not begun, including replaced clients that a call is still using."""
         self._closing: set[asyncio.Task[None]] = set()
         self._errors = ErrorLog()
         self._held_by_owner: dict[weakref.ref[Any], list[Any]] = {}
-        """The lists that were passed to `keep`, by a weak reference to their owner."""
+        """The lists that were passed to `clear_when_freed`, by a weak reference to their owner."""
         self._freed_owners: list[weakref.ref[Any]] = []
         """The references whose owners were freed, in any thread, and whose lists the loop has yet to empty."""
-        self.brief_calls = 0
+        self.temporary_uses = 0
         # Remember which threads exist already, so that `end_if_unused` can wait for all later ones to end.
         self._is_ending, self._earlier_threads = False, set(sys._current_frames())
         ready, loop_or_error = held_lock(), list[Any]()
-        unpatched("start_new_thread")(self._work, (ready, loop_or_error))
+        unpatched("start_new_thread")(self._run_thread, (ready, loop_or_error))
         ready.acquire()
         if isinstance(loop_or_error[0], Exception):
             raise loop_or_error[0]
         self.loop: asyncio.AbstractEventLoop = loop_or_error[0]
 
-    def _work(self, ready: Any, loop_or_error: list[Any]) -> None:
+    def _run_thread(self, ready: Any, loop_or_error: list[Any]) -> None:
         """Create the loop and run it, as the main function of the background thread.
 
         The loop, or the error from creating it, is appended to `loop_or_error` before `ready` is released.
         """
-        self.thread = threading.get_ident()
+        self.thread_id = threading.get_ident()
         try:
             # Create the loop in this thread, because under gevent a selector belongs to the thread that created it.
             loop_or_error.append(_new_loop())
@@ -251,26 +251,26 @@ class Background:
         """
         shared = self._shared_by_target.get(target)
         if shared is None or not shared.is_usable:
-            shared = _Shared(target, self._release)
+            shared = _SharedClient(target, self._release_freed)
             self._shared_by_target = {target: shared} | {
                 other_target: other_shared
                 for other_target, other_shared in self._shared_by_target.items()
-                if other_shared.users and other_target != target
+                if other_shared.use_count and other_target != target
             }
             self._close_unused()
             self._unclosed.add(shared)
-        shared.users += 1
+        shared.use_count += 1
         try:
             if shared.direct is not None and shared.direct.new_handles is not None:
                 # This call may delete runs, so the handles of recent starts must first begin to follow theirs.
-                await shared.direct.new_handles.follow()
+                await shared.direct.new_handles.follow_runs()
             # The shield keeps a cancelled call from cancelling the connection that other calls wait for.
             yield shared.opening.result() if shared.opening.done() else await asyncio.shield(shared.opening)
         finally:
-            shared.users -= 1
+            shared.use_count -= 1
             self._close_unused()
 
-    def direct(self, target: Target) -> Direct | None:
+    def direct(self, target: Target) -> DirectStarter | None:
         """Return the fast path that bypasses the loop for a target, or None if the caller must go through the loop."""
         shared = self._shared_by_target.get(target)
         return None if shared is None or is_greenlet() or self.is_own_thread() else shared.direct
@@ -282,12 +282,12 @@ class Background:
         """
         calling_thread = threading.get_ident()
         for shared in self._shared_by_target.values():
-            if shared.direct is not None and shared.direct.thread == calling_thread:
+            if shared.direct is not None and shared.direct.commit_thread_id == calling_thread:
                 return True
-        return calling_thread == self.thread
+        return calling_thread == self.thread_id
 
-    def keep(self, held: list[Any], owner: object) -> None:
-        """Empty the list `held` on the loop after `owner` has been freed, like `Route.keep`.
+    def clear_when_freed(self, held: list[Any], owner: object) -> None:
+        """Empty the list `held` on the loop after `owner` has been freed, like `Route.clear_when_freed`.
 
         This uses no finalizer, because Python drops an exception that a signal handler raises inside one. The callback
         of the weak reference is `list.append`, which runs no Python code, and the loop polls that list.
@@ -295,31 +295,31 @@ class Background:
         if not self._held_by_owner:
             self.loop.call_later(_RELEASE_EVERY_S, self._release_regularly, context=Context())
         self._held_by_owner[weakref.ref(owner, self._freed_owners.append)] = held
-        self._release()
+        self._release_freed()
 
-    def _release(self) -> None:
+    def _release_freed(self) -> None:
         """Empty the lists of all owners that have been freed."""
         while self._freed_owners:
             self._held_by_owner.pop(self._freed_owners.pop()).clear()
 
     def _release_regularly(self) -> None:
-        self._release()
+        self._release_freed()
         if self._held_by_owner:
             self.loop.call_later(_RELEASE_EVERY_S, self._release_regularly)
 
     def _close_unused(self) -> None:
         """Begin to close each client that new calls no longer get, and that no call is using."""
         for shared in self._unclosed.difference(self._shared_by_target.values()):
-            if not shared.users:
+            if not shared.use_count:
                 self._close_later(shared)
 
-    def _close_later(self, shared: _Shared) -> None:
+    def _close_later(self, shared: _SharedClient) -> None:
         self._unclosed.remove(shared)
         task = self.loop.create_task(self._close(shared), context=Context())
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)
 
-    async def _close(self, shared: _Shared) -> None:
+    async def _close(self, shared: _SharedClient) -> None:
         await asyncio.wait([shared.opening])
         # If connecting failed, there is nothing to close, and the callers have already received the error.
         if shared.opening.exception() is None:
@@ -341,19 +341,19 @@ class Background:
             closed.release()
 
         self.loop.call_soon_threadsafe(lambda: self.loop.create_task(close_all()), context=Context())
-        closed.acquire(timeout=_CLOSE_S)
+        closed.acquire(timeout=_CLOSE_TIMEOUT_S)
 
     def end_if_unused(self) -> bool:
         """Close the clients and wait for all their threads to end, unless a call or a stream is using them.
 
         Returns whether this object has ended, after which it cannot be used again.
         """
-        if self.brief_calls or any(shared.users for shared in list(self._unclosed)):
+        if self.temporary_uses or any(shared.use_count for shared in list(self._unclosed)):
             return False
         self.close()
         self._is_ending = True
         self.loop.call_soon_threadsafe(self.loop.stop)
-        deadline, never_released = monotonic_s() + _CLOSE_S, held_lock()
+        deadline, never_released = monotonic_s() + _CLOSE_TIMEOUT_S, held_lock()
         while not self._earlier_threads.issuperset(sys._current_frames()) and monotonic_s() < deadline:
             # This is a sleep that gevent cannot turn into a switch to another greenlet.
             never_released.acquire(timeout=0.001)
@@ -374,9 +374,9 @@ class Background:
                 paused.release()
                 resumed.acquire()
 
-        if threading.get_ident() != self.thread:
+        if threading.get_ident() != self.thread_id:
             self.loop.call_soon_threadsafe(stop_when_idle, context=Context())
-            paused.acquire(timeout=_PAUSE_S)
+            paused.acquire(timeout=_PAUSE_TIMEOUT_S)
         return resumed
 
     def halt(self) -> None:
@@ -391,58 +391,58 @@ class Background:
             held_lock().acquire()
 
         self.loop.call_soon_threadsafe(wait_forever, context=Context())
-        halted.acquire(timeout=_CLOSE_S)
+        halted.acquire(timeout=_CLOSE_TIMEOUT_S)
 
 
-_starting = unpatched("RLock")()
-"""Held while a `Background` is created or ended, and during a fork."""
-_backgrounds: list[Background] = []
+_backgrounds_lock = unpatched("RLock")()
+"""Held while a `BackgroundLoop` is created or ended, and during a fork."""
+_backgrounds: list[BackgroundLoop] = []
 """The backgrounds of this process, with the current one last.
 
 There is a second one only if gevent has patched the process after its first blocking call.
 """
-_inherited: list[Background] = []
+_inherited: list[BackgroundLoop] = []
 """The backgrounds of the parent process. Closing or freeing them would close the parent's connections."""
-_paused: list[Any] = []
+_resume_locks: list[Any] = []
 """During a fork, the locks that resume the paused loops."""
 
 
-def background() -> Background:
-    """Return the `Background` of this process, and start one if there is none."""
+def background() -> BackgroundLoop:
+    """Return the `BackgroundLoop` of this process, and start one if there is none."""
     if current.before_connect is not None:
         # A step process sets this hook while it imports a module, which must not start the program's runs again.
         current.before_connect()
     # C code can fork without calling Python's hooks. If that has happened, this calls `_after_fork_in_child`.
-    notice_fork()
+    check_for_fork()
     if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
-        with _starting:
+        with _backgrounds_lock:
             if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
-                _backgrounds.append(Background())
+                _backgrounds.append(BackgroundLoop())
     return _backgrounds[-1]
 
 
 @contextmanager
-def leaving_nothing() -> Iterator[Background]:
-    """Yield the `Background`, and end its threads afterwards unless another call is using it.
+def temporary_background() -> Iterator[BackgroundLoop]:
+    """Yield the `BackgroundLoop`, and end its threads afterwards unless another call is using it.
 
     This is for uWSGI's master process, which forks without Python's hooks and without holding the GIL. If any thread
     were left running, a child could inherit the GIL in a locked state.
     """
-    with _starting:
+    with _backgrounds_lock:
         instance = background()
-        instance.brief_calls += 1
+        instance.temporary_uses += 1
     try:
         yield instance
     finally:
-        with _starting:
-            instance.brief_calls -= 1
+        with _backgrounds_lock:
+            instance.temporary_uses -= 1
             if instance.end_if_unused():
                 _backgrounds.remove(instance)
 
 
 def close_clients(only: Target | None = None) -> None:
     """Close the clients that this process keeps for blocking calls, or those of the target `only`."""
-    notice_fork()
+    check_for_fork()
     for instance in _backgrounds:
         instance.close(only)
 
@@ -468,21 +468,21 @@ class _ExitHook:
 
 
 def _before_fork() -> None:
-    _starting.acquire()
-    _paused.extend(instance.pause() for instance in _backgrounds)
+    _backgrounds_lock.acquire()
+    _resume_locks.extend(instance.pause() for instance in _backgrounds)
 
 
 def _after_fork_in_parent() -> None:
-    while _paused:
-        _paused.pop().release()
-    _starting.release()
+    while _resume_locks:
+        _resume_locks.pop().release()
+    _backgrounds_lock.release()
 
 
 def _after_fork_in_child() -> None:
     _inherited.extend(_backgrounds)
     _backgrounds.clear()
-    _paused.clear()
-    _starting._at_fork_reinit()
+    _resume_locks.clear()
+    _backgrounds_lock._at_fork_reinit()
 
 
 # Before a fork, Python calls the hooks in reverse order of registration. `_engine.signals` and `_sqlite.locks` are

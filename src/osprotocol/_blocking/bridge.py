@@ -31,7 +31,7 @@ from osprotocol.errors import NotSupportedError, RunNotFoundError
 __all__ = [
     "ExecutingRun",
     "WorkerRecord",
-    "check_system",
+    "check_platform",
     "executing_runs",
     "has_address",
     "input_of",
@@ -47,7 +47,7 @@ def has_address() -> bool:
     return bool(default_address())
 
 
-def check_system() -> None:
+def check_platform() -> None:
     """Check that the bridge's workers can run on this operating system, unless the runs go to a server.
 
     Raises:

@@ -22,7 +22,7 @@ from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.responder import current_prompt
 from osprotocol._foundation import debugger
 from osprotocol._foundation.tasks import start_task
-from osprotocol._tracing.contexts import given_context
+from osprotocol._tracing.contexts import caller_context_override
 from osprotocol._tracing.provider import caller_context
 from osprotocol.engine import acting, callback_starters
 from osprotocol.errors import BlockingCallError, EngineClosedError
@@ -30,7 +30,13 @@ from osprotocol.workflow import running
 
 T = TypeVar("T")
 
-PASSED_ON: Final[tuple[ContextVar[Any], ...]] = (running, callback_starters, given_run_id, acting, current_prompt)
+PROPAGATED_VARIABLES: Final[tuple[ContextVar[Any], ...]] = (
+    running,
+    callback_starters,
+    given_run_id,
+    acting,
+    current_prompt,
+)
 """The only context variables of the caller that a call sees. They say who starts a run, and which prompt is
 answered."""
 _CHECK_EVERY_S: Final = 1.0
@@ -47,8 +53,8 @@ class BlockingCall(Generic[T]):
     Args:
         loop: the event loop, which runs in another thread.
         function: returns the awaitable. It is called on the loop.
-        variables: the context in which the function runs. It is copied, and gets the caller's values of `PASSED_ON` and
-            the caller's trace context.
+        variables: the context in which the function runs. It is copied, and gets the caller's values of
+            `PROPAGATED_VARIABLES` and the caller's trace context.
         keeps_thread: called only if the caller is a greenlet. If it returns True, the wait blocks the whole thread, so
             that no other greenlet runs.
 
@@ -65,10 +71,10 @@ class BlockingCall(Generic[T]):
     ) -> None:
         self._loop = loop
         self._function = function
-        self._variables = variables.copy()
-        for variable in PASSED_ON:
-            self._variables.run(variable.set, variable.get())
-        self._variables.run(given_context.set, caller_context() or "")
+        self._context = variables.copy()
+        for variable in PROPAGATED_VARIABLES:
+            self._context.run(variable.set, variable.get())
+        self._context.run(caller_context_override.set, caller_context() or "")
         yields_to_greenlets = is_greenlet() and not (keeps_thread is not None and keeps_thread())
         self._wakeup = _GreenletWakeup() if yields_to_greenlets else _ThreadWakeup()
         # The loop takes this ticket to begin the call, or the caller takes it to withdraw the call. `list.pop` is
@@ -93,9 +99,9 @@ class BlockingCall(Generic[T]):
             EngineClosedError: the loop has ended.
         """
         try:
-            if not call_soon(self._loop, self._begin, self._variables):
+            if not call_soon(self._loop, self._begin, self._context):
                 raise EngineClosedError()
-            self._serve(begin_timeout_s)
+            self._wait_for_outcome(begin_timeout_s)
         except BaseException:
             if not self._take_ticket():
                 call_soon(self._loop, self._cancel)
@@ -109,7 +115,7 @@ class BlockingCall(Generic[T]):
         result: T = value
         return result
 
-    def _serve(self, begin_timeout_s: float | None) -> None:
+    def _wait_for_outcome(self, begin_timeout_s: float | None) -> None:
         """Execute queued jobs and wait until the call has an outcome.
 
         Time during which a debugger has stopped the program does not count toward the timeout.
@@ -179,7 +185,7 @@ class BlockingCall(Generic[T]):
                     outcome, is_error = function(), False
                 except Exception as error:  # noqa: BLE001 - it is raised on the loop
                     outcome, is_error = error, True
-                # If the loop is closed, `_serve` notices that next.
+                # If the loop is closed, `_wait_for_outcome` notices that next.
                 call_soon(self._loop, partial(settle, outcome, is_error))
 
         self._jobs.append(job)

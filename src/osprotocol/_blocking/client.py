@@ -17,7 +17,7 @@ from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.handles import BlockingExecution, BlockingSchedule
 from osprotocol._blocking.mirrors import ClientMirror
 from osprotocol._blocking.routes import Route, current_route
-from osprotocol._client.many import as_given
+from osprotocol._client.many import in_caller_order
 from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._run import Run, check_workflow
 from osprotocol.client import Client, create_runs
@@ -67,14 +67,14 @@ class BlockingClient(ClientMirror):
         """Start one run for each input and return the run ids in order. See `Client.start_many`."""
         with no_fork():
             runs = create_runs(workflow, inputs)
-        return as_given(runs, [handle.id for handle in self._store(runs, is_many=True)]) if runs else []
+        return in_caller_order(runs, [handle.id for handle in self._store(runs, is_many=True)]) if runs else []
 
     def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:
         """Store runs of one workflow, and return their handles. `is_many` says that they come from `start_many`."""
         options = with_caller_labels(runs[0].workflow, runs[0].options)
         # `starts.store` is a hook that the Django app replaces to follow ``atomic()``. A detached client bypasses it.
-        store = starts.Starts.store if self._is_detached else starts.store
-        return store(starts.Starts(self._route.for_start(), runs, options, is_many))
+        store = starts.StartBatch.store if self._is_detached else starts.store
+        return store(starts.StartBatch(self._route.for_start(), runs, options, is_many))
 
     def schedule(
         self,

@@ -1,8 +1,8 @@
 """The fast path of the blocking client, which starts a run without going through the event loop.
 
 Handing a start to the loop and then to the engine's writer takes longer than the commit itself. So `Starts.store` in
-`starts.py` first tries `Direct.start`, which handles the simple case and declines all others. On PostgreSQL,
-`BlockingExecution.result` also waits for a quick result in the caller's thread, through `Started.wait_briefly`.
+`starts.py` first tries `DirectStarter.start`, which handles the simple case and declines all others. On PostgreSQL,
+`BlockingExecution.result` also waits for a quick result in the caller's thread, through `StartedRun.wait_briefly`.
 Whenever this module declines or gives up, the call takes the ordinary path.
 """
 
@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from osprotocol._blocking.forks import no_fork
-from osprotocol._blocking.new_handles import NewHandles
+from osprotocol._blocking.new_handles import NewHandleQueue
 from osprotocol._engine.runs.start import StartCommands, accept
 from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._foundation.clock import monotonic_s
@@ -41,14 +41,14 @@ if TYPE_CHECKING:
     from osprotocol._postgres.store import PostgresStore
 
 T = TypeVar("T")
-_QUICK_S: Final = 1.0
+_BRIEF_WAIT_S: Final = 1.0
 """The longest time that the fast path waits for a result or for a read."""
-_ON_ITS_WAY: Final = ("run.started", "run.claimed", "step.completed")
+_PROGRESS_EVENTS: Final = ("run.started", "run.claimed", "step.completed")
 """The event types after which a run may still complete quickly. Any other event ends the brief wait."""
 
 
-class Started:
-    """A run that `Direct` has started, or has found under the start's idempotency key.
+class StartedRun:
+    """A run that `DirectStarter` has started, or has found under the start's idempotency key.
 
     For a new run on PostgreSQL, the store signals each change to this object until it is freed or has waited once.
 
@@ -84,18 +84,18 @@ class Started:
         # If the refresh fails, the handle shows the last known state, like any other handle. The run being deleted is
         # tolerated only if its final state is known.
         with suppress(TimeoutError, StoreError, *errors_if_deleted):
-            async with asyncio.timeout(_QUICK_S):
+            async with asyncio.timeout(_BRIEF_WAIT_S):
                 await execution.refresh()
         return execution
 
     def wait_briefly(self, timeout_s: float | None) -> None:
-        """Wait up to `_QUICK_S` seconds, or `timeout_s` if that is less, and set `result` if the run completes.
+        """Wait up to `_BRIEF_WAIT_S` seconds, or `timeout_s` if that is less, and set `result` if the run completes.
 
         Only the first call waits, and only for a new run on PostgreSQL. A result that is stored as a large value is not
         read.
         """
         store = cast("PostgresStore", self._store)
-        deadline = monotonic_s() + min(_QUICK_S, _QUICK_S if timeout_s is None else timeout_s)
+        deadline = monotonic_s() + min(_BRIEF_WAIT_S, _BRIEF_WAIT_S if timeout_s is None else timeout_s)
         changed, self._changed = self._changed, None
         if changed is None:
             return
@@ -106,46 +106,47 @@ class Started:
             store.follow()
         while changed.wait(deadline - monotonic_s()):
             # The event is None if no connection is idle or the read fails.
-            event = store.with_idle_connection(partial(store.read_last_event, self._state.key, _QUICK_S))
+            event = store.with_idle_connection(partial(store.read_last_event, self._state.key, _BRIEF_WAIT_S))
             if event is not None and event.status is RunStatus.COMPLETED and not large_value_in(event.value or ""):
                 self._state = self._state.replace(status=event.status, ended_at=event.at, ready_at=None)
                 self.result = event.value
-            if event is None or event.type not in _ON_ITS_WAY or monotonic_s() > deadline:
+            if event is None or event.type not in _PROGRESS_EVENTS or monotonic_s() > deadline:
                 return
             store.follow()
 
 
-class _Start(Operation):
-    """The store operation that creates one run. Its result is a `Started`."""
+class _StartOperation(Operation):
+    """The store operation that creates one run. Its result is a `StartedRun`."""
 
     force_sync = True
 
     def __init__(self, store: Store, workflow: Workflow[..., Any], start: Start) -> None:
         self._store, self._workflow, self._start = store, workflow, start
 
-    def run(self, transaction: Transaction) -> Started:
-        return Started(self._store, *accept(transaction, self._workflow, self._start, None))
+    def run(self, transaction: Transaction) -> StartedRun:
+        return StartedRun(self._store, *accept(transaction, self._workflow, self._start, None))
 
 
-class Direct:
+class DirectStarter:
     """Commits starts in the caller's thread, for one caller at a time.
 
     Callers that arrive meanwhile take the ordinary path, where they share a commit of the engine's writer. This class
-    is for PostgreSQL; SQLite uses `SqliteDirect`.
+    is for PostgreSQL; SQLite uses `SqliteDirectStarter`.
 
     Attributes:
-        thread: the id of the thread that commits on behalf of the callers, or None if no other thread has done so.
+        commit_thread_id: the id of the thread that commits on behalf of the callers, or None if no other thread has
+            done so.
         new_handles: the queue to which the caller must add the handle of each start. None on PostgreSQL.
     """
 
     def __init__(self, engine: EmbeddedEngine) -> None:
         self._engine, self._store = engine, engine.store
-        self.thread: int | None = None
-        self.new_handles: NewHandles | None = None
+        self.commit_thread_id: int | None = None
+        self.new_handles: NewHandleQueue | None = None
         self._commands = StartCommands(engine.writer, engine.clock, Ids())
         self._lock = threading.Lock()
 
-    def start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> Started | None:
+    def start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> StartedRun | None:
         """Store a run with the encoded input `data`.
 
         Returns None, with nothing stored, if the start must take the ordinary path.
@@ -161,12 +162,12 @@ class Direct:
             return None
         with self._lock:
             start = self._commands.build(workflow, data, options, None, engine.person)
-            operation = _Start(self._store, workflow, start)
+            operation = _StartOperation(self._store, workflow, start)
             if not self._commit(operation):
                 return None
         if operation.error is not None:
             raise operation.error
-        started: Started = operation.result
+        started: StartedRun = operation.result
         return started
 
     def _commit(self, operation: Operation) -> bool:
@@ -175,7 +176,7 @@ class Direct:
         return True
 
 
-class SqliteDirect(Direct):
+class SqliteDirectStarter(DirectStarter):
     """Commits starts on the writer's thread, while the caller waits.
 
     Python runs signal handlers in the main thread, where one could interrupt a commit that holds the file's write lock.
@@ -187,16 +188,16 @@ class SqliteDirect(Direct):
         is_current: returns False once the file was deleted or replaced. The ordinary path then connects again.
     """
 
-    def __init__(self, engine: EmbeddedEngine, new_handles: NewHandles, is_current: Callable[[], bool]) -> None:
+    def __init__(self, engine: EmbeddedEngine, new_handles: NewHandleQueue, is_current: Callable[[], bool]) -> None:
         super().__init__(engine)
         self._is_current = is_current
         self.new_handles = new_handles
         engine.writer.thread.start()
 
     def _commit(self, operation: Operation) -> bool:
-        return bool(self._engine.writer.thread.call_and_wait(partial(self._commit_here, operation)))
+        return bool(self._engine.writer.thread.call_and_wait(partial(self._commit_on_writer_thread, operation)))
 
-    def _commit_here(self, operation: Operation) -> bool:
-        self.thread = threading.get_ident()
+    def _commit_on_writer_thread(self, operation: Operation) -> bool:
+        self.commit_thread_id = threading.get_ident()
         with no_fork():
             return self._is_current() and super()._commit(operation)

@@ -34,7 +34,7 @@ from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
-    from osprotocol._blocking.direct import Direct, Started
+    from osprotocol._blocking.direct import DirectStarter, StartedRun
 
 T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
@@ -44,13 +44,13 @@ class BlockingExecution(ExecutionMirror[R_co]):
     """The handle to a run, for code without an event loop. It has the members of `Execution`, without ``await``."""
 
     def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R_co] | None) -> None:
-        self._way = route
+        self._bound_route = route
         self._id = run_id
         self._workflow = workflow
         self._is_committed = False
         """Whether the run is known to have been stored. If so, a missing run was deleted; if not, it is still
         uncommitted."""
-        self._started: tuple[Direct, Started] | None = None
+        self._started: tuple[DirectStarter, StartedRun] | None = None
         """Set by `starts.py` if the fast path in `direct.py` has started the run: the starter, and what it returned."""
         self._error: Exception | None = None
         """Set by `django/transactions.py` if a start that waited for a commit has failed. Using the handle then raises
@@ -60,7 +60,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
         freed."""
 
     @staticmethod
-    def _of(execution: Execution[T], route: Route) -> BlockingExecution[T]:
+    def _from_async(execution: Execution[T], route: Route) -> BlockingExecution[T]:
         """Return a blocking handle for an async handle. Call this on the loop."""
         handle: BlockingExecution[T] = BlockingExecution(route, execution.id, execution._workflow)
         if execution._is_committed:
@@ -71,11 +71,11 @@ class BlockingExecution(ExecutionMirror[R_co]):
         """Make `execution` the async handle behind this object. Call this on the loop."""
         self._held.clear()
         self._held, self._is_committed = [execution], True
-        self._way.keep(self._held, self)
+        self._bound_route.clear_when_freed(self._held, self)
 
     @property
     def _route(self) -> Route:
-        return self._way
+        return self._bound_route
 
     async def _source(self, client: Client) -> Execution[R_co]:
         """Return the async handle for the run, and create it first if there is none for this client."""
@@ -132,7 +132,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
         if self._started is not None and self._workflow is not None:
             direct, started = self._started
             # After a fork or a close, the route has another starter, and the old connections must not be used.
-            if self._way.direct() is direct and not self._held:
+            if self._bound_route.direct() is direct and not self._held:
                 began_s = monotonic_s()
                 started.wait_briefly(timeout_s)
                 remaining_s = None if timeout_s is None else timeout_s - (monotonic_s() - began_s)
@@ -152,7 +152,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
                     raise TimeoutError(f"run {self._id} is still {status.value} after {timeout_s:g} s{advice}")
             return await execution.result
 
-        return self._way.call(result, waits=True)
+        return self._bound_route.call(result, waits=True)
 
     def attend(self, ask: Callable[[BlockingRequest], object]) -> RunStatus:
         """Call `ask` in this thread for each open request, until the run ends. See `Execution.attend`.
@@ -171,7 +171,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
         async def ask_in_caller(request: Request) -> None:
             caller = current_caller.get()
             assert caller is not None
-            await caller.run(partial(call_ask, BlockingRequest(request, self._way), current_prompt.get()))
+            await caller.run(partial(call_ask, BlockingRequest(request, self._bound_route), current_prompt.get()))
 
         status: RunStatus = self._forward(lambda execution: execution.attend(ask_in_caller), waits=True)
         return status
@@ -185,13 +185,13 @@ class BlockingRequest(RequestMirror):
 
     def __init__(self, request: Request, route: Route | None) -> None:
         self._request = request
-        self._way = route
+        self._bound_route = route
 
     @property
     def _route(self) -> Route:
-        if self._way is None:
+        if self._bound_route is None:
             raise NoClientError(f"request {self._request.id} was not read with a client")
-        return self._way
+        return self._bound_route
 
     async def _source(self, client: Client) -> Request:
         """Return the request, or a copy that answers through `client` if the request was read with another client."""
@@ -233,11 +233,11 @@ class BlockingSchedule(ScheduleMirror):
 
     def __init__(self, schedule: Schedule, route: Route) -> None:
         self._schedule = schedule
-        self._way = route
+        self._bound_route = route
 
     @property
     def _route(self) -> Route:
-        return self._way
+        return self._bound_route
 
     async def _source(self, client: Client) -> Schedule:
         if engine_of(self._schedule) is not engine_of(client):
@@ -262,8 +262,8 @@ class BlockingListing(Generic[T]):
     """
 
     def __init__(self, route: Route, make: Callable[[Client], Listing[Any]]) -> None:
-        self._way = route
-        self._make = make
+        self._route = route
+        self._make_listing = make
         self.items: tuple[T, ...]
         self.items, self.next_cursor = self._read(None)
 
@@ -271,11 +271,11 @@ class BlockingListing(Generic[T]):
         """Return the items of the page at `cursor` and the cursor of the next page. None reads the first page."""
 
         async def read(client: Client) -> tuple[tuple[T, ...], str | None]:
-            listing = self._make(client)
+            listing = self._make_listing(client)
             page = await (listing if cursor is None else listing._read(limits.PAGE_SIZE, cursor))
-            return mirrored(page.items, self._way), page.next_cursor
+            return mirrored(page.items, self._route), page.next_cursor
 
-        return self._way.call(read)
+        return self._route.call(read)
 
     def __iter__(self) -> Iterator[T]:
         yield from self.items
@@ -292,5 +292,5 @@ class BlockingListing(Generic[T]):
 
 
 # `mirror.py` cannot import this module, so register the classes that it needs.
-Mirror.converters |= {Execution: BlockingExecution._of, Request: BlockingRequest, Schedule: BlockingSchedule}
+Mirror.converters |= {Execution: BlockingExecution._from_async, Request: BlockingRequest, Schedule: BlockingSchedule}
 Mirror.listing = BlockingListing

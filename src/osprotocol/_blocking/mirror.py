@@ -18,9 +18,9 @@ from typing import Any, ClassVar, Final
 from osprotocol._blocking.routes import Route
 from osprotocol.errors import ForkedProcessError
 
-_LIFECYCLE: Final = ("open", "close", "crash")
+_LIFECYCLE_METHODS: Final = ("open", "close", "crash")
 """The methods that are not mirrored, because the blocking client opens and closes its connections itself."""
-_WAITING: Final = ("wait", "call", "wait_for_approval", "wait_for_input", "cancel", "cancel_many")
+_WAITING_METHODS: Final = ("wait", "call", "wait_for_approval", "wait_for_input", "cancel", "cancel_many")
 """The methods that return only after a run has made progress. They pass ``waits=True`` to `Route.call`."""
 _END: Final[Any] = object()
 """Marks the end of a stream."""
@@ -35,7 +35,7 @@ def members_of(source: type) -> dict[str, Any]:
     return {
         name: vars(source)[name]
         for name, function in functions.items()
-        if inspect.isfunction(function) and not name.startswith("_") and name not in _LIFECYCLE
+        if inspect.isfunction(function) and not name.startswith("_") and name not in _LIFECYCLE_METHODS
         if function.__module__ != "osprotocol._compat"
     }
 
@@ -106,7 +106,7 @@ def _forwarder(name: str, member: Any) -> Any:
             return Mirror.listing(self._route, use)
         if return_type_name == "AsyncIterator":
             return _stream(self._route, self._source, use)
-        return self._forward(use, waits=name in _WAITING)
+        return self._forward(use, waits=name in _WAITING_METHODS)
 
     return method
 

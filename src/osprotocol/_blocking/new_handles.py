@@ -19,7 +19,7 @@ from osprotocol.errors import OSProtocolError
 if TYPE_CHECKING:
     from osprotocol.client import Client
 
-_DELAY_S: Final = 0.05
+_BATCH_DELAY_S: Final = 0.05
 """How long new handles are collected, so that all starts in this time wake the event loop only once."""
 
 
@@ -29,7 +29,7 @@ class Handle(Protocol):
     async def _source(self, client: Client) -> Any: ...
 
 
-class NewHandles:
+class NewHandleQueue:
     """A queue of weak references to the handles that do not follow their runs yet. Create it on the event loop."""
 
     def __init__(self, client: Client) -> None:
@@ -52,7 +52,7 @@ class NewHandles:
     def _set_timer(self) -> None:
         if not self._has_timer:
             self._has_timer = True
-            self._loop.call_later(_DELAY_S, self._on_timer)
+            self._loop.call_later(_BATCH_DELAY_S, self._on_timer)
 
     def _on_timer(self) -> None:
         # Reset the flag first, so that a handle which is added from now on sets the next timer.
@@ -65,9 +65,9 @@ class NewHandles:
             self._handles.popleft()
         is_following = self._task is not None and not self._task.done()
         if self._handles and not is_following:
-            self._task = self._loop.create_task(self.follow())
+            self._task = self._loop.create_task(self.follow_runs())
 
-    async def follow(self) -> None:
+    async def follow_runs(self) -> None:
         """Make all queued handles that still exist follow their runs now.
 
         `Background.client` also calls this before every blocking call, since that call might delete the runs.

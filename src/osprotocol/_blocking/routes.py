@@ -1,7 +1,7 @@
 """Chooses the async client that executes a blocking call, and carries the call to that client's event loop.
 
 A route is that choice, and `current_route` makes it. `ConnectedRoute` leads to the client that the program has
-connected on its own loop. `OwnRoute` leads to a client that this package keeps on a background loop (see
+connected on its own loop. `BackgroundRoute` leads to a client that this package keeps on a background loop (see
 `background.py`) for a target, which is a database or server.
 
 Much of the module prevents deadlocks, in which a thread waits for a loop that is waiting for that thread. One such case
@@ -21,10 +21,10 @@ from contextvars import Context
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from osprotocol._blocking.background import background, leaving_nothing
+from osprotocol._blocking.background import background, temporary_background
 from osprotocol._blocking.call import BlockingCall, LoopBlockedError, call_soon, reject_own_loop
 from osprotocol._blocking.forks import no_fork
-from osprotocol._client.current import Connected, Target, callback_by_thread, connected
+from osprotocol._client.current import ConnectedClient, Target, callback_by_thread, connected
 from osprotocol._foundation.platform import is_uwsgi_master
 from osprotocol.client import Client
 from osprotocol.connect import target_of
@@ -32,14 +32,14 @@ from osprotocol.errors import BlockingCallError, EngineClosedError, ForkedProces
 from osprotocol.workflow import OwnCode, running
 
 if TYPE_CHECKING:
-    from osprotocol._blocking.direct import Direct
+    from osprotocol._blocking.direct import DirectStarter
 
 T = TypeVar("T")
 
-PATIENCE_S = 5.0
+START_TIMEOUT_S = 5.0
 """How long a start waits for the connected client's loop to respond, before it uses the background client instead."""
-_PATIENCE_OF_OTHER_CALLS: Final = 6
-"""Calls other than starts wait this many times `PATIENCE_S` for the loop to respond, and then fail."""
+_OTHER_CALLS_TIMEOUT_FACTOR: Final = 6
+"""Calls other than starts wait this many times `START_TIMEOUT_S` for the loop to respond, and then fail."""
 
 redirect: Callable[[Target], Target] | None = None
 """A hook that replaces the default target. The Django app sets it to keep tests away from the real database."""
@@ -79,11 +79,11 @@ class Route(ABC):
         """Return the route that a start should take, which may differ from this route."""
         return self
 
-    def direct(self) -> Direct | None:
+    def direct(self) -> DirectStarter | None:
         """Return the fast path that bypasses the loop (see `direct.py`), or None if it is not available."""
         return None
 
-    def keep(self, held: list[Any], owner: object) -> None:
+    def clear_when_freed(self, held: list[Any], owner: object) -> None:
         """Empty the list `held` on the loop after `owner` has been freed. Call this on the loop.
 
         The list holds async handles, which unregister from their engine when they are freed. Only the loop may do that,
@@ -93,7 +93,7 @@ class Route(ABC):
 
 
 @dataclass(frozen=True)
-class OwnRoute(Route):
+class BackgroundRoute(Route):
     """The route to the background client for a target. After a fork, it leads to the child's own client."""
 
     target: Target
@@ -101,10 +101,10 @@ class OwnRoute(Route):
     def client(self) -> AbstractAsyncContextManager[Client]:
         return background().client(self.target)
 
-    def keep(self, held: list[Any], owner: object) -> None:
-        background().keep(held, owner)
+    def clear_when_freed(self, held: list[Any], owner: object) -> None:
+        background().clear_when_freed(held, owner)
 
-    def direct(self) -> Direct | None:
+    def direct(self) -> DirectStarter | None:
         reject_workflow_code()
         return None if is_uwsgi_master() or is_in_callback() else background().direct(self.target)
 
@@ -113,8 +113,8 @@ class OwnRoute(Route):
             advice = "use an 'async def' callback, or start a task that waits"
             raise BlockingCallError("to wait in a plain callback, which holds the event loop that runs need", advice)
         # uWSGI's master process forks without Python's hooks, so no thread may be left running there after the call.
-        with leaving_nothing() if is_uwsgi_master() else nullcontext(background()) as background_loop:
-            reject_own_loop(background_loop.thread, "the blocking client")
+        with temporary_background() if is_uwsgi_master() else nullcontext(background()) as background_loop:
+            reject_own_loop(background_loop.thread_id, "the blocking client")
             if background_loop.is_own_thread():
                 raise BlockingCallError(
                     "on the thread that commits for the blocking client", "call from another thread"
@@ -129,16 +129,16 @@ class OwnRoute(Route):
 class ConnectedRoute(Route):
     """The route to a client that the program has connected on its own loop."""
 
-    def __init__(self, connected_client: Connected) -> None:
-        self._known = connected_client
+    def __init__(self, connected_client: ConnectedClient) -> None:
+        self._connected = connected_client
 
     @asynccontextmanager
     async def client(self) -> AsyncIterator[Client]:
-        client: Any = self._known.client
+        client: Any = self._connected.client
         yield client
 
     def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
-        begin_timeout_s = PATIENCE_S * _PATIENCE_OF_OTHER_CALLS
+        begin_timeout_s = START_TIMEOUT_S * _OTHER_CALLS_TIMEOUT_FACTOR
         try:
             return self._new_call(function).wait(begin_timeout_s)
         except LoopBlockedError:
@@ -149,7 +149,7 @@ class ConnectedRoute(Route):
 
     def _new_call(self, function: Callable[[], Awaitable[T]]) -> BlockingCall[T]:
         """Return a call for the client's loop, or raise if that loop cannot serve the calling process or thread."""
-        connected_client = self._known
+        connected_client = self._connected
         if connected_client.process != os.getpid():
             raise ForkedProcessError()
         if not connected_client.loop.is_running():
@@ -162,12 +162,12 @@ class ConnectedRoute(Route):
 
         The loop may be blocked because it is waiting for the calling thread. An empty call tests that.
         """
-        if self._known.target is None or is_in_callback():
+        if self._connected.target is None or is_in_callback():
             return self
         try:
-            self._new_call(_nothing).wait(PATIENCE_S)
+            self._new_call(_nothing).wait(START_TIMEOUT_S)
         except LoopBlockedError:
-            return OwnRoute(self._known.target)
+            return BackgroundRoute(self._connected.target)
         return self
 
 
@@ -184,7 +184,7 @@ def is_in_callback() -> bool:
     return threading.get_ident() in callback_by_thread
 
 
-def has_virtual_time(connected_client: Connected) -> bool:
+def has_virtual_time(connected_client: ConnectedClient) -> bool:
     """Return whether a connected client is a test client. A second connection would lack its virtual clock and ids."""
     return hasattr(connected_client.client, "clock")
 
@@ -208,15 +208,15 @@ def current_route(*, is_detached: bool = False) -> Route:
             and (is_detached or is_in_callback())
             and not has_virtual_time(connected_client)
         ):
-            return OwnRoute(connected_client.target)
+            return BackgroundRoute(connected_client.target)
         if connected_client.process == os.getpid() and connected_client.loop.is_running():
             return route_by_client.get(connected_client.client) or ConnectedRoute(connected_client)
         # The client was inherited through a fork, or its loop is between two calls of `run_until_complete`.
         if connected_client.target is not None:
-            return OwnRoute(connected_client.target)
+            return BackgroundRoute(connected_client.target)
     with no_fork():
         target = target_of(None, None)
-    return OwnRoute(target if redirect is None else redirect(target))
+    return BackgroundRoute(target if redirect is None else redirect(target))
 
 
 def reject_workflow_code() -> None:

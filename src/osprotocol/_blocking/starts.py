@@ -1,6 +1,6 @@
 """Stores the runs that one call of the blocking client starts.
 
-`client.py` checks the arguments, builds a `Starts`, and passes it to the hook `store` at the end of this file. By
+`client.py` checks the arguments, builds a `StartBatch`, and passes it to the hook `store` at the end of this file. By
 default the hook stores the runs at once. The Django app replaces it (see `django/transactions.py`), so that a start can
 join the caller's transaction or wait for its commit.
 """
@@ -24,7 +24,7 @@ Handles = list[BlockingExecution[Any]]
 
 
 @dataclass(frozen=True)
-class Starts:
+class StartBatch:
     """The runs of one call of `start` or `start_many`, whose arguments have been checked.
 
     Attributes:
@@ -39,7 +39,7 @@ class Starts:
     options: RunOptions
     is_many: bool
 
-    def with_options(self, **changes: Any) -> Starts:
+    def with_options(self, **changes: Any) -> StartBatch:
         """Return a copy in which the given fields of `options` are replaced."""
         return replace(self, options=replace(self.options, **changes))
 
@@ -53,7 +53,7 @@ class Starts:
             and (connected_client := connected())
             and has_virtual_time(connected_client)
         ):
-            return [self._queue(connected_client.engine)]
+            return [self._queue_on_test_client(connected_client.engine)]
         # Try the fast path of `direct.py` for a single start. If it declines, go through the event loop.
         run, direct = self.runs[0], None if self.is_many else self.route.direct()
         if direct is not None and (started := direct.start(run.workflow, run._data, self.options)) is not None:
@@ -64,7 +64,7 @@ class Starts:
             return [handle]
         return self.route.call(self._store_many if self.is_many else self._store_one)
 
-    def _queue(self, engine: Any) -> BlockingExecution[Any]:
+    def _queue_on_test_client(self, engine: Any) -> BlockingExecution[Any]:
         """Queue the run for a test client's next commit, and return its handle without waiting.
 
         With the option `connection`, the run is stored only after that connection has committed.
@@ -89,7 +89,7 @@ class Starts:
 
     async def _store_one(self, client: Client) -> Handles:
         run = self.runs[0]._copy_for(engine_of(client))
-        return [BlockingExecution._of(await run.start_alone(self.options), self.route)]
+        return [BlockingExecution._from_async(await run.start_alone(self.options), self.route)]
 
     async def _store_many(self, client: Client) -> Handles:
         workflow = self.runs[0].workflow
@@ -97,5 +97,5 @@ class Starts:
         return [BlockingExecution(self.route, run_id, workflow) for run_id in ids]
 
 
-store: Callable[[Starts], Handles] = Starts.store
+store: Callable[[StartBatch], Handles] = StartBatch.store
 """Stores every start. The Django app replaces it with a function that honours ``atomic()``."""

@@ -24,8 +24,8 @@ Ask = Callable[[Request], Awaitable[object]]
 
 
 @dataclass(eq=False, repr=False)
-class Attending:
-    """Calls `ask` once for each revision of each open request, one at a time. The entry point is `until`.
+class RequestAttendant:
+    """Calls `ask` once for each revision of each open request, one at a time. The entry point is `run_until`.
 
     Args:
         engine: the engine of the run.
@@ -43,19 +43,23 @@ class Attending:
     _asked: set[tuple[str, int]] = field(default_factory=set, init=False)
     """The id and revision of each request that has been passed to `ask`."""
 
-    async def until(self, wait_for_end: Callable[[], Coroutine[Any, Any, RunStatus]]) -> RunStatus:
+    async def run_until(self, wait_for_end: Callable[[], Coroutine[Any, Any, RunStatus]]) -> RunStatus:
         """Pass requests to `ask` until `wait_for_end` returns the final status of the run, and return that status."""
         end_task = start_task(wait_for_end())
         try:
             while not end_task.done():
                 request = next(
-                    (candidate for candidate in await self._open_requests() if _version(candidate) not in self._asked),
+                    (
+                        candidate
+                        for candidate in await self._open_requests()
+                        if _id_and_revision(candidate) not in self._asked
+                    ),
                     None,
                 )
                 if request is None:
                     await self._wait_for_update(end_task)
                 else:
-                    self._asked.add(_version(request))
+                    self._asked.add(_id_and_revision(request))
                     await self._ask_while_open(request, end_task)
             return await end_task
         finally:
@@ -83,11 +87,13 @@ class Attending:
     async def _ask_while_open(self, request: Request, end_task: asyncio.Task[RunStatus]) -> None:
         """Call `ask` for one request, and cancel the call if another person answers or the request expires."""
         prompt, is_withdrawn = Prompt(), False
-        ask_task = start_task(self._call(request, prompt))
+        ask_task = start_task(self._call_ask(request, prompt))
         try:
             while not ask_task.done() and not is_withdrawn:
                 await self._wait_for_update(*({ask_task} if end_task.done() else {ask_task, end_task}))
-                is_open = not end_task.done() and _version(request) in map(_version, await self._open_requests())
+                is_open = not end_task.done() and _id_and_revision(request) in map(
+                    _id_and_revision, await self._open_requests()
+                )
                 # If `ask` has closed the request with its own answer, let it finish.
                 is_withdrawn = not is_open and not prompt.is_answered
         finally:
@@ -96,7 +102,7 @@ class Attending:
         if not is_withdrawn or not ask_task.cancelled():
             ask_task.result()
 
-    async def _call(self, request: Request, prompt: Prompt) -> None:
+    async def _call_ask(self, request: Request, prompt: Prompt) -> None:
         """Call `ask`. This runs in its own task, so `current_prompt` is set only for this call."""
         current_prompt.set(prompt)
         try:
@@ -121,5 +127,5 @@ async def open_requests(engine: Engine, update: Update) -> list[Request]:
     return sorted(requests, key=lambda request: request.opened_at)
 
 
-def _version(request: Request) -> tuple[str, int]:
+def _id_and_revision(request: Request) -> tuple[str, int]:
     return request.id, request.revision

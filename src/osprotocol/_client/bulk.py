@@ -1,6 +1,6 @@
 """Selects and orders the runs of a bulk action, for the Python client, the CLI, the API and the console.
 
-A caller finds runs with a `Selector`, or has their ids, and passes them to `steer`. The order matters:
+A caller finds runs with a `RunSelector`, or has their ids, and passes them to `steer`. The order matters:
 
 - A retry or resume goes oldest first, so that runs keep their order under a limit.
 - A cancel or pause goes newest first, so that no queued run takes the slot that an older run has just freed.
@@ -29,11 +29,11 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 ActionName = Literal["pause", "resume", "retry", "retry-now", "cancel"]
-PAUSING = "pausing; running steps finish first"
+PAUSING_MESSAGE = "pausing; running steps finish first"
 """The message for a run that was paused while steps are still running."""
-_UNFINISHED = tuple(status for status in RunStatus if not status.is_final)
+_UNFINISHED_STATUSES = tuple(status for status in RunStatus if not status.is_final)
 _CANCEL_CURSOR = re.compile(r"([0-9]{1,18})\.([0-9]{1,18})\.([0-9]{1,4})\.([0-9]{1,4})")
-"""The cursor of `Selector._page_by_depth`: its last four arguments, joined by dots."""
+"""The cursor of `RunSelector._page_by_depth`: its last four arguments, joined by dots."""
 
 
 class Action(NamedTuple):
@@ -61,11 +61,11 @@ class Action(NamedTuple):
 ACTION_BY_NAME = {
     action.name: action
     for action in (
-        Action("pause", c.Pause, _UNFINISHED, False, "paused"),
-        Action("resume", c.Resume, _UNFINISHED, True, "resumed"),
+        Action("pause", c.Pause, _UNFINISHED_STATUSES, False, "paused"),
+        Action("resume", c.Resume, _UNFINISHED_STATUSES, True, "resumed"),
         Action("retry", c.RetryRun, (RunStatus.FAILED, RunStatus.CANCELLED), True, "retried"),
-        Action("retry-now", c.RetryNow, _UNFINISHED, True, "tries again now"),
-        Action("cancel", c.Cancel, _UNFINISHED, False, "cancelled"),
+        Action("retry-now", c.RetryNow, _UNFINISHED_STATUSES, True, "tries again now"),
+        Action("cancel", c.Cancel, _UNFINISHED_STATUSES, False, "cancelled"),
     )
 }
 ACTION_BY_COMMAND = {action.command: action for action in ACTION_BY_NAME.values()}
@@ -78,7 +78,7 @@ def reject_empty(filter: Mapping[str, object]) -> None:
             raise InvalidOptionError(name, "is empty; give it a value, or leave it out to match all runs")
 
 
-class Selector:
+class RunSelector:
     """Finds the runs to which a bulk action applies. Clients call `all`; a server calls `page`.
 
     Args:
@@ -104,7 +104,7 @@ class Selector:
             run_filter = to_retry(run_filter, command.again)
         elif only_applicable and not run_filter.status:
             run_filter = replace(run_filter, status=self._action.statuses)
-        self._chosen = replace(run_filter, retrying=run_filter.retrying or isinstance(command, c.RetryNow))
+        self._filter = replace(run_filter, retrying=run_filter.retrying or isinstance(command, c.RetryNow))
 
     async def all(self, limit: int | None = None, cursor: str | None = None) -> list[RunSnapshot]:
         """Return the matching runs, in the order in which their results are reported.
@@ -113,7 +113,7 @@ class Selector:
         """
         if limit is not None and (type(limit) is not int or limit < 1):
             raise InvalidOptionError("limit", f"must be a whole number of at least 1, not {limit!r}")
-        runs = [run async for run in runs_of(self._engine, self._chosen, cursor)]
+        runs = [run async for run in runs_of(self._engine, self._filter, cursor)]
         if self._action.is_oldest_first:
             runs.reverse()
         elif self._action.name == "cancel" and limit is not None and limit < len(runs):
@@ -128,7 +128,7 @@ class Selector:
 
         `find` reads a run's state by id. It also finds runs that are hidden from the user, such as a run's parent.
         """
-        run_filter = replace(self._chosen, oldest_first=self._action.is_oldest_first)
+        run_filter = replace(self._filter, oldest_first=self._action.is_oldest_first)
         # A cancel that may match both a run and its descendants is paged by depth, unless it fits in one page.
         needs_depth_order = (
             self._action.name == "cancel" and run_filter.children is not False and run_filter.parent_id is None
@@ -170,7 +170,7 @@ class Selector:
             return (await find(run_id)).parent_id
 
         while depth <= max_depth:
-            async for run in runs_of(self._engine, replace(self._chosen, children=depth > 0), str(before_key)):
+            async for run in runs_of(self._engine, replace(self._filter, children=depth > 0), str(before_key)):
                 # The scan for depth 0 lists no child runs, so it needs no lookup.
                 run_depth = depth and await _depth(run.id, parent_of, depth_by_id)
                 max_depth = max(max_depth, run_depth)
@@ -186,7 +186,7 @@ class Selector:
         if not self._action.is_oldest_first:
             return list(runs)
         run_by_id = {run.id: run for run in runs}
-        return [run_by_id[run_id] for run_id in families_in_order((run.id, run.parent_id) for run in runs)]
+        return [run_by_id[run_id] for run_id in children_before_parents((run.id, run.parent_id) for run in runs)]
 
 
 async def _depth(run_id: str, parent_of: Callable[[str], Awaitable[str | None]], depth_by_id: dict[str, int]) -> int:
@@ -216,20 +216,20 @@ async def steer(
 ) -> AsyncIterator[BulkResult]:
     """Apply a command to runs, and yield a result for each. Errors are reported in the results, not raised.
 
-    If a `Selector` has found the runs, pass them as `snapshots`. That saves reading them again to order them.
+    If a `RunSelector` has found the runs, pass them as `snapshots`. That saves reading them again to order them.
     """
     if engine.name == "http" and len(run_ids) > limits.PAGE_SIZE:  # a server orders only the runs of one request
         if isinstance(command, c.Cancel):
-            for result in await _cancel_in_requests(engine, run_ids, command, list(snapshots)):
+            for result in await _cancel_in_batches(engine, run_ids, command, list(snapshots)):
                 yield result
             return
         if isinstance(command, c.Resume | c.RetryRun) and not snapshots:
-            run_ids = await _named_oldest_first(engine, run_ids)
-    async for result in _steer(engine, run_ids, command):
+            run_ids = await _sort_oldest_first(engine, run_ids)
+    async for result in _send_command(engine, run_ids, command):
         yield result
 
 
-async def _cancel_in_requests(
+async def _cancel_in_batches(
     engine: Engine, run_ids: Sequence[str], command: c.Cancel, runs: list[RunSnapshot]
 ) -> list[BulkResult]:
     """Cancel more runs than fit in one HTTP request, parents first. Return the results in the order of `run_ids`.
@@ -240,8 +240,8 @@ async def _cancel_in_requests(
         with suppress(OSProtocolError):  # the action reports it
             runs.append((await engine.get(run_id)).read())
     ordered_ids = [run.id for run in await _parents_first(engine, runs)]
-    # `run_ids` adds the runs that could not be read. `_steer` drops the duplicates.
-    result_by_id = {result.run_id: result async for result in _steer(engine, [*ordered_ids, *run_ids], command)}
+    # `run_ids` adds the runs that could not be read. `_send_command` drops the duplicates.
+    result_by_id = {result.run_id: result async for result in _send_command(engine, [*ordered_ids, *run_ids], command)}
     for run in runs:
         if not run.status.is_final:
             result_by_id[run.id] = await cancelled_with_parent(engine, result_by_id[run.id], was_unfinished=True)
@@ -263,7 +263,7 @@ async def cancelled_with_parent(engine: Engine, result: BulkResult, *, was_unfin
     return result
 
 
-async def _steer(engine: Engine, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
+async def _send_command(engine: Engine, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
     """Validate and send the command. An error that stops the action becomes the result of every remaining run."""
     remaining_ids = dict.fromkeys(run_ids)
     try:
@@ -274,15 +274,15 @@ async def _steer(engine: Engine, run_ids: Sequence[str], command: c.ControlComma
             yield result
     except OSProtocolError as error:
         for run_id in remaining_ids:
-            yield rejected(run_id, error)
+            yield failed_result(run_id, error)
 
 
-def rejected(run_id: str, error: OSProtocolError) -> BulkResult:
+def failed_result(run_id: str, error: OSProtocolError) -> BulkResult:
     """Return the result of a run for which the action failed."""
     return BulkResult(run_id=run_id, ok=False, code=error.code, message=str(error))
 
 
-def families_in_order(runs: Iterable[tuple[str, str | None]]) -> list[str]:
+def children_before_parents(runs: Iterable[tuple[str, str | None]]) -> list[str]:
     """Return the run ids in the given order, except that children come just before their parent.
 
     Resuming a parent resumes its children too, so they must have their own turn first.
@@ -304,7 +304,7 @@ def families_in_order(runs: Iterable[tuple[str, str | None]]) -> list[str]:
     return list(descendants_of(None))
 
 
-async def _named_oldest_first(engine: Engine, run_ids: Sequence[str]) -> list[str]:
+async def _sort_oldest_first(engine: Engine, run_ids: Sequence[str]) -> list[str]:
     """Sort run ids, oldest first. Runs that cannot be read come first; the action on them reports the error."""
 
     async def start_cursor(run_id: str) -> int:

@@ -1,7 +1,7 @@
 """The registry of connected clients, which decides where a workflow starts if the caller names no client.
 
-`Client` calls `prepare` before it connects, `enter` once it is connected, and `leave` when it closes. `connected` picks
-the current client.
+`Client` calls `prepare` before it connects, `register` once it is connected, and `unregister` when it closes.
+`connected` picks the current client.
 
 The module also has process-wide variables that other layers assign. Most are for a *step process*: a subprocess of a
 worker that executes steps with ``process=True`` (`_runtime/processes/child.py`).
@@ -56,7 +56,7 @@ The worker's watchdog reads it to name what blocks the loop, and the blocking cl
 """
 
 
-class Connected(NamedTuple):
+class ConnectedClient(NamedTuple):
     """A connected client, and what another thread needs to call it.
 
     Attributes:
@@ -76,9 +76,9 @@ class Connected(NamedTuple):
     variables: Context
 
 
-_connected_by_client: dict[object, Connected] = {}
+_connected_by_client: dict[object, ConnectedClient] = {}
 """The connected clients of the whole process, the newest last. A client is only a key here."""
-_opened_here: ContextVar[tuple[object, ...]] = ContextVar("osprotocol_clients", default=())
+_clients_in_context: ContextVar[tuple[object, ...]] = ContextVar("osprotocol_clients", default=())
 """The clients that this task or thread has opened, or inherited from the code that started it. Some may be closed."""
 before_connect: Callable[[], None] | None = None
 """Called before a client connects. A step process sets it to reject that while it imports the user's module.
@@ -103,34 +103,39 @@ def prepare(client: object) -> None:
     if before_connect is not None:
         before_connect()
     # Drop the closed clients, so that the tuple does not grow forever.
-    _opened_here.set(
-        (*(earlier_client for earlier_client in _opened_here.get() if earlier_client in _connected_by_client), client)
+    _clients_in_context.set(
+        (
+            *(earlier_client for earlier_client in _clients_in_context.get() if earlier_client in _connected_by_client),
+            client,
+        )
     )
 
 
-def enter(client: object, engine: Engine, target: Target | None) -> None:
+def register(client: object, engine: Engine, target: Target | None) -> None:
     """Register a client that has connected."""
     loop_thread_process = asyncio.get_running_loop(), threading.get_ident(), os.getpid()
-    _connected_by_client[client] = Connected(client, engine, target, *loop_thread_process, copy_context())
+    _connected_by_client[client] = ConnectedClient(client, engine, target, *loop_thread_process, copy_context())
 
 
-def leave(client: object) -> None:
+def unregister(client: object) -> None:
     """Unregister a client, if it is registered."""
     _connected_by_client.pop(client, None)
 
 
-def connected() -> Connected | None:
+def connected() -> ConnectedClient | None:
     """Return the current client, or None if no client is connected.
 
     That is the innermost open client whose ``async with`` encloses the calling code, otherwise the newest in the
     process.
     """
     connected_by_client = _connected_by_client.copy()  # another thread may connect or close meanwhile
-    clients = [client for client in _opened_here.get() if client in connected_by_client] or list(connected_by_client)
+    clients = [client for client in _clients_in_context.get() if client in connected_by_client] or list(
+        connected_by_client
+    )
     return connected_by_client[clients[-1]] if clients else None
 
 
-def all_connected() -> list[Connected]:
+def all_connected() -> list[ConnectedClient]:
     """Return the open clients that this process has connected, the newest last."""
     return [entry for entry in _connected_by_client.copy().values() if entry.process == os.getpid()]
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from osprotocol._foundation.ids import typed_id
+from osprotocol._foundation.ids import normalize_id
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunStatus
@@ -52,7 +52,7 @@ def filter_of(
         text=text,
         started_after=started_after,
         started_before=started_before,
-        parent_id=parent and typed_id(parent),
+        parent_id=parent and normalize_id(parent),
         continued=continued,
         children=children,
         ended_after=ended_after,

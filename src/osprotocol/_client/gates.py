@@ -27,7 +27,7 @@ from osprotocol._values.json import encode
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import InputExpiredError, InvalidTransitionError, InvalidValueError
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval, Request
 
@@ -74,13 +74,13 @@ class Gates:
         while True:
             # The engine fills in the run's key (0), and a gate has no epoch and no position.
             command = approval_request(0, None, None, prompt, config, payload_json, on_reject, editable)
-            closed_request = await self._decided(command)
+            closed_request = await self._open_and_wait(command)
             approval = approval_of(closed_request)
             if editable is None or not approval.approved:
                 return approval
             try:
-                # `_annex` is the value's type metadata, which belongs after its JSON.
-                value = editable.approved(encode(approval.value) + closed_request._annex)
+                # `_gate_type_metadata` is the value's type metadata, which belongs after its JSON.
+                value = editable.approved(encode(approval.value) + closed_request._gate_type_metadata)
                 return approval.model_copy(update={"value": value})
             except InvalidValueError as error:
                 # The edit fits the schema but not the Python type. Ask again, and say why.
@@ -91,14 +91,14 @@ class Gates:
         """Open an input request, and return the answer as an instance of `type`. See `Execution.wait_for_input`."""
         check_prompt(prompt, "prompt of wait_for_input")
         answer_codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
-        timeout_ms = span_ms(timeout, "wait_for_input.timeout", least=1)
+        timeout_ms = parse_duration_ms(timeout, "wait_for_input.timeout", least=1)
         command = input_request(0, None, None, prompt, answer_codec, timeout_ms)
         while True:
-            closed_request = await self._decided(command)
+            closed_request = await self._open_and_wait(command)
             if closed_request.status == "expired":
                 raise InputExpiredError(self._latest().run_id, prompt, timeout_ms)
             answer_json = (
-                encode(closed_request.answer) + closed_request._annex
+                encode(closed_request.answer) + closed_request._gate_type_metadata
                 if closed_request.large is None
                 else await self._read(closed_request.large.digest)
             )
@@ -109,7 +109,7 @@ class Gates:
                 problems = "; ".join(f"{path}: {message}" for path, message in error.problems)
                 command = input_request(0, None, None, f"{prompt} ({problems})", answer_codec, timeout_ms)
 
-    async def _decided(self, command: c.OpenRequest) -> Request:
+    async def _open_and_wait(self, command: c.OpenRequest) -> Request:
         """Open a request, and return it once it has been answered or has expired.
 
         Raises:

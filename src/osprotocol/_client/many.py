@@ -2,7 +2,7 @@
 
 Each run's idempotency key ends in its number in the batch. A set's order can differ between processes, so its inputs
 are sorted first, and a repeated call pairs the same keys with the same inputs. The caller still gets the ids in the
-set's own order. `Client` calls `in_key_order`, `store_runs` and `as_given`, in that order.
+set's own order. `Client` calls `in_key_order`, `store_runs` and `in_caller_order`, in that order.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow
 
 
-class _Run(Protocol):
+class _PendingRun(Protocol):
     """A run that is about to be started.
 
     Attributes:
@@ -31,7 +31,7 @@ class _Run(Protocol):
 
 
 T = TypeVar("T")
-R = TypeVar("R", bound=_Run)
+R = TypeVar("R", bound=_PendingRun)
 
 
 def in_key_order(runs: list[R], inputs: Iterable[Any]) -> list[R]:
@@ -43,7 +43,7 @@ def in_key_order(runs: list[R], inputs: Iterable[Any]) -> list[R]:
     return list(map(dict(zip(inputs, runs, strict=True)).__getitem__, in_order(inputs)))
 
 
-def as_given(runs: list[R], items: list[T]) -> list[T]:
+def in_caller_order(runs: list[R], items: list[T]) -> list[T]:
     """Reorder `items`, which has one item for each of `runs`, into the order of the caller's inputs."""
     return [
         items[sorted_index]
@@ -59,8 +59,8 @@ async def store_runs(engine: Engine, runs: list[R], options: RunOptions | None) 
     except IdempotencyConflictError:
         # Old releases only: they sorted neither a set of inputs nor the sets within an input. The keys may belong to
         # such a start, so try again with everything unsorted, if that makes a difference.
-        if (unsorted_inputs := as_given(runs, list(map(unsorted_json_of, inputs)))) == inputs:
+        if (unsorted_inputs := in_caller_order(runs, list(map(unsorted_json_of, inputs)))) == inputs:
             raise
     run_ids = await engine.start_many(runs[0].workflow, unsorted_inputs, options)
     # These ids are in the caller's order. Put them back in the order of `runs`.
-    return list(map(dict(zip(as_given(runs, runs), run_ids, strict=True)).__getitem__, runs))
+    return list(map(dict(zip(in_caller_order(runs, runs), run_ids, strict=True)).__getitem__, runs))

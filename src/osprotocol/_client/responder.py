@@ -12,7 +12,7 @@ from typing import Any
 
 from osprotocol import _compat
 from osprotocol._foundation import limits
-from osprotocol._foundation.ids import Ids, check_name, typed_id
+from osprotocol._foundation.ids import Ids, check_name, normalize_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.attachments import Attachment
@@ -143,7 +143,7 @@ class Responder:
         vote = c.Vote(
             person,
             approved,
-            request_id and typed_id(request_id),
+            request_id and normalize_id(request_id),
             check_text(reason, "reason"),
             seen,
             channel,
@@ -163,12 +163,12 @@ class Responder:
         # Parse only to raise for JSON that could not be read back.
         parse(answer_json, "answer")
         person = self._engine.person if by is None else by
-        return await self._send(c.Respond(person, answer_json, request_id and typed_id(request_id), seen))
+        return await self._send(c.Respond(person, answer_json, request_id and normalize_id(request_id), seen))
 
     async def delegate(self, to: str, reason: str | None, request_id: str | None, by: str | None) -> Request:
         """Let another person answer on behalf of `by`; see `Execution.delegate`."""
         person = self._engine.person if by is None else by
-        command = c.Delegate(person, to, request_id and typed_id(request_id), check_text(reason, "reason"))
+        command = c.Delegate(person, to, request_id and normalize_id(request_id), check_text(reason, "reason"))
         return self._answered_request(await execute(self._engine, self._run_id, command))
 
     async def read_file(self, request_id: str, attachment: Attachment) -> File:

@@ -7,7 +7,7 @@ from osprotocol.errors import RecordedTraceback, RunCancelledError, RunFailedErr
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 
-_NOTED_ITEMS = 3
+_MAX_NOTED_ITEMS = 3
 """How many failed items of a fan-out, such as `ctx.map`, are added to the exception as notes."""
 
 
@@ -26,8 +26,8 @@ def failed_error(run_id: str, attempts: int, error: ErrorInfo) -> RunFailedError
         failure = RunFailedError(run_id, error.type, error.message, attempts)
     failure.__cause__ = RecordedTraceback(error.traceback) if error.traceback else None
     items = items_in(error.details)
-    for item in items[:_NOTED_ITEMS]:
+    for item in items[:_MAX_NOTED_ITEMS]:
         failure.add_note(item)
-    if len(items) > _NOTED_ITEMS:
+    if len(items) > _MAX_NOTED_ITEMS:
         failure.add_note(f"more items failed; see 'osp show {run_id}'")
     return failure

@@ -15,7 +15,7 @@ from osprotocol._definition import hooks
 from osprotocol._definition.callables import qualified_name
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol.run import RunOptions, _is_uuid, _problem_of_labels
+from osprotocol.protocol.run import RunOptions, _is_uuid, _labels_problem
 from osprotocol.workflow import OwnCode, Workflow, running
 
 callback_labels: ContextVar[str | None] = ContextVar("osprotocol_callback_labels", default=None)
@@ -36,14 +36,14 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
         stored_labels = (running_code.context if isinstance(running_code, OwnCode) else running_code)._labels
     labels = {} if stored_labels is None else RunLabels.parse(stored_labels).inherited
     for hook in tuple(hooks.start_hooks.values()) if should_call_hooks else ():
-        labels |= _checked(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
+        labels |= _validate_hook_labels(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
     if not labels:
         return options
     inherited_names = tuple(dict.fromkeys((*options.inherited_labels, *labels)))
     return replace(options, labels={**labels, **options.labels}, inherited_labels=inherited_names)
 
 
-def _checked(hook_result: Any, source_name: str) -> dict[str, str]:
+def _validate_hook_labels(hook_result: Any, source_name: str) -> dict[str, str]:
     """Validate the result of a hook, and return it with string values. Labels that are None are dropped."""
     if hook_result is not None and not isinstance(hook_result, Mapping):
         raise InvalidOptionError(source_name, f"must be a dict of labels or None, not {type(hook_result).__name__}")
@@ -55,6 +55,6 @@ def _checked(hook_result: Any, source_name: str) -> dict[str, str]:
         if value is not None:
             # `str.__str__` returns the value of a string enum's member, where `str` may return its name.
             labels[name] = str.__str__(value) if isinstance(value, str) else str(value)
-    if labels_problem := _problem_of_labels(labels):
+    if labels_problem := _labels_problem(labels):
         raise InvalidOptionError(source_name, labels_problem)
     return labels

@@ -24,7 +24,7 @@ from osprotocol._values.serialization.codec import LossReporter
 from osprotocol._values.serialization.substitution import is_lazy_text
 from osprotocol.errors import InvalidValueError, _wording
 
-POSITIONAL: Final = "__positional__"
+POSITIONAL_COUNT_FIELD: Final = "__positional__"
 """An extra stored field: how many arguments were positional, if the caller used keywords for some that could have
 been."""
 
@@ -49,11 +49,13 @@ class CallParameters(Parameters):
                 defaults[parameter.name] = parameter.default
                 if parameter.default is None and types[parameter.name] is not Any:  # as in `user: str = None`
                     types[parameter.name] = Optional[types[parameter.name]]  # noqa: UP045 - not every annotation supports `|`
-        super().__init__(owner, {**types, POSITIONAL: int}, {**defaults, POSITIONAL: 0})
-        # `POSITIONAL` belongs in the codec, but is not a parameter, so undo its effect on these two.
+        super().__init__(owner, {**types, POSITIONAL_COUNT_FIELD: int}, {**defaults, POSITIONAL_COUNT_FIELD: 0})
+        # `POSITIONAL_COUNT_FIELD` belongs in the codec, but is not a parameter, so undo its effect on these two.
         self._names, self._defaults = tuple(types), defaults
-        self._unstored = {name for name, default in defaults.items() if _stays_in_code(default, types[name] is Any)}
-        """The parameters whose defaults must not be stored; see `_stays_in_code`."""
+        self._omitted_defaults = {
+            name for name, default in defaults.items() if _must_omit_default(default, types[name] is Any)
+        }
+        """The parameters whose defaults must not be stored; see `_must_omit_default`."""
         self._signature = Signature(parameters)
         self._is_decorated = is_decorated
         self._are_plain = all(parameter.kind is Parameter.POSITIONAL_OR_KEYWORD for parameter in parameters)
@@ -63,17 +65,17 @@ class CallParameters(Parameters):
     def schema(self) -> dict[str, Any] | None:
         schema = super().schema
         if schema is not None:
-            del schema["properties"][POSITIONAL]
+            del schema["properties"][POSITIONAL_COUNT_FIELD]
         return schema
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: LossReporter | None = None) -> bytes:
         values = self._values((args, kwargs))
         if not self._is_decorated:
-            values.pop(POSITIONAL, None)
-            # First try to store the call with its defaults. If a default is in `_unstored`, or cannot be stored (a
-            # sentinel, say), fall through and store only the given arguments. The worker's code has the defaults.
+            values.pop(POSITIONAL_COUNT_FIELD, None)
+            # First try to store the call with its defaults. If a default is in `_omitted_defaults`, or cannot be stored
+            # (a sentinel, say), fall through and store only the given arguments. The worker's code has the defaults.
             try:
-                if self._unstored <= values.keys():
+                if self._omitted_defaults <= values.keys():
                     return super().dump((), values, report)
             except InvalidValueError as error:
                 if _rejects_only(error, values):
@@ -96,11 +98,13 @@ class CallParameters(Parameters):
                 problem += ". If its decorator changes the arguments, put @task on a plain function that calls it"
             raise InvalidValueError(self.what, (("$", problem),)) from None
         positional_count = len(arguments[0])
-        return dict(bound.arguments) | ({POSITIONAL: positional_count} if positional_count < len(bound.args) else {})
+        return dict(bound.arguments) | (
+            {POSITIONAL_COUNT_FIELD: positional_count} if positional_count < len(bound.args) else {}
+        )
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
         """Rebuild a call's ``(args, kwargs)`` from its stored fields."""
-        positional_count = values.pop(POSITIONAL, None)
+        positional_count = values.pop(POSITIONAL_COUNT_FIELD, None)
         if self._are_plain and positional_count is None and tuple(values) == self._names:
             return tuple(values.values()), {}
         defaults = self._defaults_before_positional(values) if self._is_decorated else self._defaults
@@ -146,7 +150,7 @@ def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
     return all(re.split(r"[.\[]", path.removeprefix("$."))[0] in names for path in paths)
 
 
-def _stays_in_code(default: Any, is_undeclared: bool) -> bool:
+def _must_omit_default(default: Any, is_undeclared: bool) -> bool:
     """Return whether a default must be left out of the stored input.
 
     Old releases only: those up to 0.3.0 could not store such a default, so storing it would change the digests of

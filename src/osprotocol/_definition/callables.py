@@ -19,7 +19,7 @@ from osprotocol._values.inspection.annotations import underlying_function
 _RUNNERS = frozenset(("run", "run_until_complete", "run_coroutine_threadsafe", "run_sync", "async_to_sync"))
 """The names of functions that run a coroutine to completion, such as `asyncio.run`."""
 
-_MOST_DECORATORS = 100
+_MAX_DECORATORS = 100
 
 
 def is_async(function: Callable[..., Any]) -> bool:
@@ -70,15 +70,15 @@ def is_unique(function: Any) -> bool:
         return False
     is_nested = "<locals>" in function.__code__.co_qualname
     holds_values = function.__closure__ or function.__defaults__ or function.__kwdefaults__
-    return not (is_nested and holds_values) or is_member(function)
+    return not (is_nested and holds_values) or is_reachable_by_name(function)
 
 
-def is_member(function: FunctionType | type) -> bool:
+def is_reachable_by_name(function: FunctionType | type) -> bool:
     """Return whether a function or class is reachable by its qualified name in its module, even under decorators."""
-    return any(layer is function for layer in layers_at(function.__module__, function.__qualname__))
+    return any(layer is function for layer in decorator_layers_at(function.__module__, function.__qualname__))
 
 
-def layers_at(module: str, name: str) -> list[Any]:
+def decorator_layers_at(module: str, name: str) -> list[Any]:
     """Return the object under a dotted name in a loaded module, followed by each function in its ``__wrapped__`` chain.
 
     The list is empty if there is no such object.
@@ -87,7 +87,7 @@ def layers_at(module: str, name: str) -> list[Any]:
     for part in name.split("."):
         target = getattr(target, "__dict__", {}).get(part)
     layers: list[Any] = []
-    while target is not None and len(layers) < _MOST_DECORATORS:
+    while target is not None and len(layers) < _MAX_DECORATORS:
         layers.append(target)
         target = getattr(target, "__wrapped__", None)
     return layers

@@ -19,7 +19,7 @@ _OPTIONS: Final = (
     "limit", "retry", "timeout", "idle_timeout", "at_most_once", "transaction", "process", "raises", "queue", "budget"
 )  # fmt: skip
 """The options that govern how a call executes."""
-_EARLIER_RUNS: Final = "If earlier runs may continue or be retried, keep the old call for them with ctx.patched"
+_EARLIER_RUNS_ADVICE: Final = "If earlier runs may continue or be retried, keep the old call for them with ctx.patched"
 
 
 class DirectCall:
@@ -64,13 +64,13 @@ def warning_of_direct_call(wrapper: str, called: str, lost: list[str]) -> str:
     if wrapper == called:
         return (
             f"a decorator calls {called} as a plain function, so these options do not apply: {', '.join(lost)}. "
-            f"Put @task, @step or @workflow above the other decorators. {_EARLIER_RUNS}"
+            f"Put @task, @step or @workflow above the other decorators. {_EARLIER_RUNS_ADVICE}"
         )
     is_lambda = wrapper == "<lambda>"
     warning = (
         f"{'a lambda' if is_lambda else wrapper} calls {called} as a plain function, so these options of {called} do "
         f"not apply: {', '.join(lost)}. Bind its arguments with functools.partial instead, as in "
-        f"ctx.map(partial({called}, argument), items). {_EARLIER_RUNS}"
+        f"ctx.map(partial({called}, argument), items). {_EARLIER_RUNS_ADVICE}"
     )
     return warning if is_lambda else f"{warning}. If the plain call is intended, decorate {wrapper} with @step"
 

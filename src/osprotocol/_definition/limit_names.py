@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from osprotocol.protocol.limit import Limit
 
 
-class Declared(Protocol):
+class DeclaredWorkflow(Protocol):
     """The part of a workflow or task that is needed here. Those classes are in a higher layer."""
 
     name: str
@@ -25,7 +25,7 @@ class Declared(Protocol):
     _is_task: bool
 
 
-def named_step_limit(limit: Limit, step: str, workflows: Iterable[Declared]) -> Limit:
+def named_step_limit(limit: Limit, step: str, workflows: Iterable[DeclaredWorkflow]) -> Limit:
     """Return a step's limit, named after the step if it has no name of its own.
 
     Raises:

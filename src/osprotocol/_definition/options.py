@@ -24,7 +24,7 @@ from osprotocol._foundation.limits import DURATION_MS
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 from osprotocol.protocol._camel import to_camel
-from osprotocol.protocol._options import by_python_name, given_span, reject_option, span_ms
+from osprotocol.protocol._options import parse_duration, parse_duration_ms, raise_unknown_option, with_snake_case_keys
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
@@ -167,7 +167,7 @@ def task_settings(keywords: dict[str, Any]) -> tuple[dict[str, Any], dict[str, A
     return step_options(options), settings
 
 
-def declared_rule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Parameter]) -> tuple[str, str] | None:
+def validate_schedule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Parameter]) -> tuple[str, str] | None:
     """Validate ``schedule=`` and ``zone=``, and return ``(rule, zone)`` as stored; None without a schedule.
 
     Raises:
@@ -231,33 +231,33 @@ def run_options(
         InvalidOptionError: an option is invalid.
     """
     if isinstance(options, RunOptions):
-        return _changed(owner, options, keywords)
+        return _apply_keywords(owner, options, keywords)
     merged = earlier or no_options()
     if isinstance(options, dict):
-        merged = _changed(owner, merged, _keywords_in(owner, options))
+        merged = _apply_keywords(owner, merged, _keywords_in(owner, options))
     elif options is not None:
         raise InvalidOptionError(f"{owner}.options", f"must be RunOptions(...) or a dict, not {options!r:.60}")
-    return _changed(owner, merged, keywords)
+    return _apply_keywords(owner, merged, keywords)
 
 
-def added_options(owner: str, earlier: RunOptions, added: RunOptions | dict[str, Any]) -> RunOptions:
+def merge_run_options(owner: str, earlier: RunOptions, added: RunOptions | dict[str, Any]) -> RunOptions:
     """Return `earlier` with the options that `added` sets. In a `RunOptions`, a default counts as not set."""
     if isinstance(added, dict):
-        return _changed(owner, earlier, _keywords_in(owner, added))
+        return _apply_keywords(owner, earlier, _keywords_in(owner, added))
     names = [name for name in RunOptions._parameters() if getattr(added, name) != getattr(no_options(), name)]
     return replace(earlier, **{name: getattr(added, name) for name in names})
 
 
 def _keywords_in(owner: str, options: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert a dict of run options, whose keys may be in camelCase, to keywords for `_changed`."""
-    keywords = by_python_name(options, (*RunOptions._parameters(), *_FIELD_BY_KEYWORD), owner)
+    """Convert a dict of run options, whose keys may be in camelCase, to keywords for `_apply_keywords`."""
+    keywords = with_snake_case_keys(options, (*RunOptions._parameters(), *_FIELD_BY_KEYWORD), owner)
     for keyword, field in _FIELD_BY_KEYWORD.items():
         if keyword in keywords and field in keywords:
             raise InvalidOptionError(owner, f"has both {keyword!r} and {field!r}; remove one")
     return keywords
 
 
-def _changed(owner: str, options: RunOptions, keywords: dict[str, Any]) -> RunOptions:
+def _apply_keywords(owner: str, options: RunOptions, keywords: dict[str, Any]) -> RunOptions:
     """Return `options` with `keywords` applied and their short forms converted. Values of None are ignored."""
     changes = {name: value for name, value in keywords.items() if value is not None}
     if "timeout" in changes:
@@ -267,11 +267,15 @@ def _changed(owner: str, options: RunOptions, keywords: dict[str, Any]) -> RunOp
     if isinstance(changes.get("cancel"), dict):
         changes["cancel"] = Cancel._from_dict(changes["cancel"], f"{owner}.cancel")
     if "head_start" in changes:
-        changes["head_start_ms"] = span_ms(changes.pop("head_start"), f"{owner}.head_start", least=-DURATION_MS)
+        changes["head_start_ms"] = parse_duration_ms(
+            changes.pop("head_start"), f"{owner}.head_start", least=-DURATION_MS
+        )
     if isinstance(changes.get("start_at"), int | float | str):
-        changes["start_at"] = given_span(changes["start_at"], f"{owner}.start_at")
+        changes["start_at"] = parse_duration(changes["start_at"], f"{owner}.start_at")
     if "expires" in changes and not isinstance(changes["expires"], datetime):
-        changes["expires"] = given_span(changes["expires"], f"{owner}.expires", "seconds, a timedelta or a datetime")
+        changes["expires"] = parse_duration(
+            changes["expires"], f"{owner}.expires", "seconds, a timedelta or a datetime"
+        )
     if "key" in changes:
         changes["idempotency_key"] = changes.pop("key")
     return replace(options, **changes) if changes else options
@@ -319,7 +323,7 @@ def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: st
         if name in changes:
             # The only duration that may be zero is the timeout of `wait_for_approval`.
             least = 0 if (call, name) == ("wait_for_approval", "timeout") else 1
-            changes[f"{name}_ms"] = span_ms(changes.pop(name), f"{call}.{name}", least=least)
+            changes[f"{name}_ms"] = parse_duration_ms(changes.pop(name), f"{call}.{name}", least=least)
     changed = replace(config, **changes)
     # Old releases only: a replay needs the original order of names that were passed as a set, which `replace` does not
     # copy. The dataclass is frozen, so assign through `vars`.
@@ -331,7 +335,7 @@ def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: st
 def _reject_unknown(owner: str, keywords: dict[str, Any], valid_names: tuple[str, ...]) -> None:
     for name in keywords:
         if name not in valid_names:
-            reject_option(owner, name, valid_names)
+            raise_unknown_option(owner, name, valid_names)
 
 
 def _retry(value: Any, option: str) -> Retry | None:
@@ -346,7 +350,7 @@ def _retry(value: Any, option: str) -> Retry | None:
 
 
 def _idle_timeout(value: Any, option: str) -> Timeout | None:
-    ms = span_ms(value, option, least=1)
+    ms = parse_duration_ms(value, option, least=1)
     return None if ms is None else Timeout(ms=ms)
 
 
@@ -356,4 +360,4 @@ def timeout_of(value: Any, option: str) -> Timeout | None:
         return value
     if isinstance(value, dict):
         return Timeout._from_dict(value, option)
-    return Timeout(ms=given_span(value, option, "a Timeout, a timedelta or a number of seconds"))
+    return Timeout(ms=parse_duration(value, option, "a Timeout, a timedelta or a number of seconds"))

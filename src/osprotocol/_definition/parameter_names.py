@@ -19,14 +19,14 @@ class ParameterNames:
     Attributes:
         `positional`: the parameters that can be passed by position, in order.
         `keyword_only`: the keyword-only parameters.
-        `rest`: the name of ``*args``; "args" if the function has none.
-        `extra`: the name of ``**kwargs``; None if the function has none.
+        `var_positional`: the name of ``*args``; "args" if the function has none.
+        `var_keyword`: the name of ``**kwargs``; None if the function has none.
     """
 
     positional: tuple[str, ...]
     keyword_only: tuple[str, ...]
-    rest: str
-    extra: str | None
+    var_positional: str
+    var_keyword: str | None
 
     @classmethod
     def of(cls, parameters: Sequence[Parameter]) -> ParameterNames:
@@ -53,13 +53,13 @@ class ParameterNames:
     def bind(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """Return the arguments of a call by name.
 
-        Surplus positional arguments become one list under `rest`. Keywords normally keep their own names. But if any
-        keyword is not an identifier, or clashes with a positional argument's name, all keywords that match no free
-        parameter become one dict under `extra`.
+        Surplus positional arguments become one list under `var_positional`. Keywords normally keep their own names. But
+        if any keyword is not an identifier, or clashes with a positional argument's name, all keywords that match no
+        free parameter become one dict under `var_keyword`.
         """
         bound = dict(zip(self.positional, args, strict=False))
         if len(args) > len(bound):
-            bound[self.rest] = list(args[len(bound) :])
+            bound[self.var_positional] = list(args[len(bound) :])
         if all(name.isidentifier() and name not in bound for name in kwargs):
             return bound | dict(kwargs)
         declared_keywords = {
@@ -68,7 +68,7 @@ class ParameterNames:
         return (
             bound
             | declared_keywords
-            | {self.extra or "kwargs": {name: kwargs[name] for name in kwargs if name not in declared_keywords}}
+            | {self.var_keyword or "kwargs": {name: kwargs[name] for name in kwargs if name not in declared_keywords}}
         )
 
     def covers(self, chosen: Collection[str], name: str) -> bool:
@@ -76,4 +76,4 @@ class ParameterNames:
 
         Choosing ``**kwargs`` covers every keyword that has no parameter of its own.
         """
-        return name in chosen or (self.extra in chosen and name not in (*self.declared, self.rest))
+        return name in chosen or (self.var_keyword in chosen and name not in (*self.declared, self.var_positional))

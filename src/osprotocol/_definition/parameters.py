@@ -8,8 +8,8 @@ of those fields, and a `Codec` validates it with pydantic. There are three direc
 - `read` turns JSON from an outside caller, such as HTTP or the command line, into a call.
 
 An outside caller may send a *bare* value: just the argument, as in ``7`` instead of ``{"order": 7}``. That is ambiguous
-if the argument is itself an object, so `named` and the functions after it guess from the JSON Schema. A *loss* is a
-part of an argument that does not survive serialization. `call_parameters.py` has the subclass for tasks.
+if the argument is itself an object, so `as_named_fields` and the functions after it guess from the JSON Schema. A
+*loss* is a part of an argument that does not survive serialization. `call_parameters.py` has the subclass for tasks.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from osprotocol._values.serialization.roundtrip import Loss, is_same
 from osprotocol._values.type_metadata import ValueWithMetadata, has_metadata, metadata_of, notes_in, without_metadata
 from osprotocol.errors import InvalidValueError
 
-_NAMED = "named:"
+_NAMED_PREFIX = "named:"
 """The prefix of an input's digest. Release 0.1 wrote no prefix, and stored bare values."""
 
 Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
@@ -49,7 +49,7 @@ Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 def digest_of_input(data: bytes) -> str:
     """Return the input digest for a run's row. Its prefix marks the input as an object of named fields."""
-    return f"{_NAMED}{digest(digest_form(data) if has_metadata(data) else data)}"
+    return f"{_NAMED_PREFIX}{digest(digest_form(data) if has_metadata(data) else data)}"
 
 
 class Parameters:
@@ -140,7 +140,7 @@ class Parameters:
         parameters._codec = Codec(lenient_dict, self.what, is_input=True)
         return parameters
 
-    def has_unknown(self, error: InvalidValueError) -> bool:
+    def has_unknown_argument(self, error: InvalidValueError) -> bool:
         """Return whether an input was rejected for an argument that has no parameter."""
         # "$.name" is an argument, whereas "$.name.field" is a field inside one.
         return any(path.count(".") == 1 for path in unknown_fields(error))
@@ -198,19 +198,19 @@ class Parameters:
     def read(self, value: Any) -> Arguments:
         """Convert a JSON value from an outside caller to the arguments of a call.
 
-        This tries the interpretation of `named` first. If that fails and the workflow has one parameter, it tries the
-        whole value as the argument.
+        This tries the interpretation of `as_named_fields` first. If that fails and the workflow has one parameter, it
+        tries the whole value as the argument.
 
         Raises:
             InvalidValueError: the value does not match the parameters.
         """
         if self._is_remote:
-            return self.read_named(named_by_shape(value, self.schema))
-        fields = named(value, self.schema)
+            return self.read_named(as_named_fields_by_shape(value, self.schema))
+        fields = as_named_fields(value, self.schema)
         try:
             return self.read_named(fields)
         except InvalidValueError:
-            # If `named` has wrapped the value, the bare interpretation is the one that has just failed.
+            # If `as_named_fields` has wrapped the value, the bare interpretation is the one that has just failed.
             is_untried = value is None or fields is value
             arguments = self._read_bare(value) if len(self._names) == 1 and is_untried else None
             if arguments is None:
@@ -287,7 +287,7 @@ class Parameters:
         value, metadata = value if isinstance(value, ValueWithMetadata) else (value, "")
         return self.dump(*(self.load(encode(value) + metadata) if metadata else self.read(value)))
 
-    def load(self, data: str | bytes, digest: str = _NAMED) -> Arguments:
+    def load(self, data: str | bytes, digest: str = _NAMED_PREFIX) -> Arguments:
         """Return the arguments of a call from its stored input.
 
         `digest` is the run's `digest_of_input`, whose prefix tells the format. The default is the current format.
@@ -295,7 +295,7 @@ class Parameters:
         Raises:
             InvalidValueError: the input no longer matches the parameters.
         """
-        if digest.startswith(_NAMED):
+        if digest.startswith(_NAMED_PREFIX):
             return self._arguments(self._codec.load(data))
         return self._arguments(self._load_bare(data if isinstance(data, str) else data.decode()))
 
@@ -372,12 +372,12 @@ def _keeps_any(argument: Any, given: Mapping[str, Any]) -> bool:
     return isinstance(argument, Mapping) and bool(argument)
 
 
-def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
+def as_named_fields(value: Any, schema: Mapping[str, Any] | None) -> Any:
     """Return an outside caller's value as an object of named fields, wrapping it if it is a bare value.
 
-    A value can be bare only if one argument is enough (`only_name`). For a parameter ``order`` whose type has the field
-    ``id``, both ``7`` and ``{"id": 7}`` are wrapped as ``{"order": ...}``. An object is returned unchanged if it has
-    the key ``order``, if it has none of the type's fields, or if the type itself has a field ``order``.
+    A value can be bare only if one argument is enough (`bare_parameter_name`). For a parameter ``order`` whose type has
+    the field ``id``, both ``7`` and ``{"id": 7}`` are wrapped as ``{"order": ...}``. An object is returned unchanged if
+    it has the key ``order``, if it has none of the type's fields, or if the type itself has a field ``order``.
 
     Args:
         value: a JSON value; None for no input.
@@ -385,7 +385,7 @@ def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
     """
     if value is None:
         return {}
-    parameter = only_name(schema)
+    parameter = bare_parameter_name(schema)
     if schema is None or parameter is None:
         return value
     if isinstance(value, dict):
@@ -395,19 +395,19 @@ def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
     return {parameter: value}
 
 
-def named_by_shape(value: Any, schema: Mapping[str, Any] | None) -> Any:
-    """Like `named`, but also wrap an object that can only be the argument of a one-parameter workflow.
+def as_named_fields_by_shape(value: Any, schema: Mapping[str, Any] | None) -> Any:
+    """Like `as_named_fields`, but also wrap an object that can only be the argument of a one-parameter workflow.
 
     This is for callers that cannot try both interpretations as `Parameters.read` does, because only a server has the
     types, or because a person has yet to complete the input.
     """
-    parameter, declared_fields = only_name(schema), bare_fields(schema)
+    parameter, declared_fields = bare_parameter_name(schema), bare_fields(schema)
     if isinstance(value, dict) and (other_keys := value.keys() - {parameter}):
         # A value like {"order": ..., "id": 7}, where the type has no field "order", is a named input with a stray key.
         is_misnamed = bool(declared_fields) and parameter in value and parameter not in declared_fields
         if not is_misnamed and (other_keys & declared_fields.keys() or other_bare_fields(schema) is not None):
             return {parameter: value}
-    return named(value, schema)
+    return as_named_fields(value, schema)
 
 
 def bare_fields(schema: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -430,7 +430,7 @@ def _bare_variants(schema: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
     return expand_branches(parameter_schemas, schema or {}) if len(parameter_schemas) == 1 else []
 
 
-def only_name(schema: Mapping[str, Any] | None) -> str | None:
+def bare_parameter_name(schema: Mapping[str, Any] | None) -> str | None:
     """Return the parameter that a bare value would fill: the only required one, or the first if none is required.
 
     Returns None if several parameters are required, or if there are no parameters.

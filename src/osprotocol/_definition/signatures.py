@@ -73,7 +73,7 @@ def result_codec(
     return TaskResultCodec(annotation, what, is_kept=is_task_kept)
 
 
-def own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
+def custom_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
     """Return the codec of a step that has ``codec=``."""
     from osprotocol._values.serialization.codec import CustomCodec
 

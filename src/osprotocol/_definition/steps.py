@@ -28,7 +28,7 @@ from osprotocol._definition.options import (
     StepOptions,
 )
 from osprotocol._definition.parameter_names import ParameterNames
-from osprotocol._definition.signatures import own_codec, step_result_codec, title_template
+from osprotocol._definition.signatures import custom_codec, step_result_codec, title_template
 from osprotocol._foundation.ids import check_name
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol.errors import (
@@ -167,7 +167,7 @@ def define_step(function: Callable[..., Any], options: StepOptions, is_task_kept
     """Return the definition of a function as a step with these options."""
     annotations, subject = Annotations(function), f"result of step {options.name!r}"
     codec = options.codec
-    result = step_result_codec(annotations, subject, is_task_kept) if codec is None else own_codec(codec, subject)
+    result = step_result_codec(annotations, subject, is_task_kept) if codec is None else custom_codec(codec, subject)
     title = None if options.title is None else title_template("step.title", options.title, function, annotations)
     return StepDefinition(function, options, is_async(function), result, title=title, is_task_kept=is_task_kept)
 

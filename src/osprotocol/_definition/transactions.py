@@ -23,13 +23,13 @@ OPTION: Final = "step.transaction"
 
 current: ContextVar[Any] = ContextVar("osprotocol_transaction", default=None)
 """The session or connection of the transactional step that is executing in this context; otherwise None."""
-declared: dict[str, tuple[TransactionSource, bool]] = {}
+source_by_step: dict[str, tuple[TransactionSource, bool]] = {}
 """The source of each transactional step, and whether the step is async, by step name. `osp worker` checks these again
 when it starts."""
 
 
 def declare(step: str, source: TransactionSource, *, is_async: bool, other_options: dict[str, bool]) -> None:
-    """Validate the transaction of a step that is being defined, and add it to `declared`.
+    """Validate the transaction of a step that is being defined, and add it to `source_by_step`.
 
     `other_options` has the options that cannot be combined with a transaction, and whether each is set.
 
@@ -39,7 +39,7 @@ def declare(step: str, source: TransactionSource, *, is_async: bool, other_optio
     for name in (name for name, is_set in other_options.items() if is_set):
         raise InvalidOptionError(OPTION, f"of {step!r} cannot be combined with {name}=True; remove one of them")
     check_source(step, source, is_async=is_async)
-    declared[step] = source, is_async
+    source_by_step[step] = source, is_async
 
 
 def check_source(step: str, source: object, *, is_async: bool) -> None:

@@ -20,8 +20,8 @@ from functools import partial
 from itertools import accumulate
 from typing import NamedTuple
 
-from osprotocol._client.bulk import PAUSING, families_in_order, rejected
-from osprotocol._client.verdict import Verdict
+from osprotocol._client.bulk import PAUSING_MESSAGE, children_before_parents, failed_result
+from osprotocol._client.cancel_verdict import CancelVerdict
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import retry_fork
 from osprotocol._engine.views.lookup import RunFinder, find_each, find_run
@@ -94,7 +94,7 @@ def _in_result_order(targets: list[_Target], command: c.ControlCommand) -> list[
         return targets
     targets = sorted(targets, key=lambda target: target.run.key)
     if isinstance(command, c.Resume):
-        ordered_ids = families_in_order((target.run.id, target.run.parent_id) for target in targets)
+        ordered_ids = children_before_parents((target.run.id, target.run.parent_id) for target in targets)
         index_by_id = {run_id: index for index, run_id in enumerate(ordered_ids)}
         targets.sort(key=lambda target: index_by_id[target.run.id])
     return targets
@@ -173,7 +173,7 @@ class BulkAction:
             )
             for name, run_or_error in run_or_error_by_name.items():
                 if isinstance(run_or_error, OSProtocolError):
-                    yield rejected(name, run_or_error)
+                    yield failed_result(name, run_or_error)
                 else:
                     targets.append(_Target(name, run_or_error, _actor_for_run(name, actor)))
 
@@ -216,7 +216,7 @@ class BulkAction:
         """
         name, run, *_ = self._batch[index]
         command = self._command
-        verdict = Verdict()
+        verdict = CancelVerdict()
         message = None
         # Generate the id outside the operation, which the writer may execute more than once.
         new_id = self._worker.ids.run_id(self._clock.now()) if isinstance(command, c.RetryRun) else ""
@@ -243,12 +243,12 @@ class BulkAction:
             # The caller may have meant the run's retry or fork, so name that in the error.
             if run.successor and isinstance(error, successors.REJECTIONS):
                 await successors.add_successor_note(self._worker.readers, error)
-            return rejected(name, error)
+            return failed_result(name, error)
         if isinstance(command, c.RetryRun):
             message = f"retried as run {new_id}"
         elif isinstance(command, c.Pause) and state.pause_settled_at is None:
             # The pause takes effect only when the run stops executing.
-            message = PAUSING
+            message = PAUSING_MESSAGE
         return BulkResult(run_id=name, ok=True, status=status, message=message)
 
     def _apply(self, index: int, new_id: str, transaction: Transaction) -> _Outcome:
@@ -273,7 +273,7 @@ class BulkAction:
             return self._decide(transaction, self._batch[index], new_id)
         except CorruptDatabaseError as damage:  # raising it would fail the whole batch
             transaction.drop_staged()
-            return rejected(self._batch[index].name, damage)
+            return failed_result(self._batch[index].name, damage)
 
     def _decide(self, transaction: Transaction, target: _Target, new_id: str) -> _Outcome:
         """Apply the command to one run in the transaction, and return the outcome.

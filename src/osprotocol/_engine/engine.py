@@ -57,7 +57,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock, SystemClock, to_datetime
 from osprotocol._foundation.exit import process_exit
-from osprotocol._foundation.ids import Ids, id_ending
+from osprotocol._foundation.ids import Ids, parse_id_suffix
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
@@ -70,7 +70,7 @@ from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import Alerts
-from osprotocol._tracing.provider import API
+from osprotocol._tracing.provider import OTEL_TRACE_MODULE
 from osprotocol.engine import (
     Acting,
     EventHead,
@@ -86,7 +86,7 @@ from osprotocol.engine import (
 )
 from osprotocol.errors import EngineClosedError, InvalidOptionError, LimitExceededError, OSProtocolError, StoreError
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
-from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._previews import Holder, bytes_to_inline
 from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
@@ -244,14 +244,14 @@ class EmbeddedEngine:
         admit(transaction)
         messages.log_unread(transaction)
         # The application has imported OpenTelemetry.
-        if API in sys.modules:
+        if OTEL_TRACE_MODULE in sys.modules:
             self._spans.before_commit(transaction)
         for problem, error in transaction.item_errors:
             self.writer.errors.report(problem, error)
 
     def _on_commit(self, batch: CommitBatch) -> None:
         """Pass a finished commit to the engine's parts, and then begin executing the runs that it has claimed."""
-        if API in sys.modules:
+        if OTEL_TRACE_MODULE in sys.modules:
             self._spans.on_commit(batch.changes)
         # A commit with these claims has failed, but may be stored all the same. No attempt will execute the runs.
         for state in batch.claims_in_doubt:
@@ -272,7 +272,7 @@ class EmbeddedEngine:
         self._check_open()
         find = partial(find_run, run_id=run_id)
         # A search by the end of an id may be slow, and `read_small` would run it on the event loop.
-        may_read_all_ids = id_ending(run_id) is not None
+        may_read_all_ids = parse_id_suffix(run_id) is not None
         lookup = self.readers.read(find) if may_read_all_ids else self.readers.read_small(find, needs=())
         return self._cache_key(await lookup)
 
@@ -506,7 +506,7 @@ class EmbeddedEngine:
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._yield_to_loop()
-        if id_ending(run_id):
+        if parse_id_suffix(run_id):
             run_id = (await self.find(run_id)).id
         if listener is None:
             update = await self.readers.read_small(partial(self._read_update, run_id), needs=())
@@ -610,7 +610,7 @@ class EmbeddedEngine:
         return follower.follow(self.store, self.readers, self.worker.running.parts, listen, self._check_open)
 
     async def whole(self, holder: Holder) -> Holder:
-        if not whole_bytes(holder):
+        if not bytes_to_inline(holder):
             return holder
         return await self.readers.read(lambda reader: with_whole_value(reader, holder), needs=())
 

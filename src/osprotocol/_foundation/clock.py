@@ -132,7 +132,7 @@ def unfrozen(cls: type) -> Any:
     return cls.__base__ if cls.__module__ == "freezegun.api" else cls
 
 
-def stand_still(seconds: float) -> None:
+def blocking_sleep(seconds: float) -> None:
     """Block this thread. This is for polling, where no notification says that another process has finished."""
     time.sleep(seconds)
 

@@ -27,7 +27,7 @@ _seen_at_s = -inf
 def is_stopped() -> bool:
     """Return whether any thread is stopped in a debugger."""
     global _seen_at_s
-    has_prompt = _is_loaded() and any(map(_has_prompt, sys._current_frames().values()))
+    has_prompt = _is_debugger_loaded() and any(map(_has_prompt, sys._current_frames().values()))
     if has_prompt:
         _seen_at_s = monotonic_s()
     return has_prompt
@@ -44,9 +44,9 @@ def is_quit(error: BaseException) -> bool:
     return bdb is not None and isinstance(error, bdb.BdbQuit)
 
 
-def is_caller() -> bool:
+def is_called_from_prompt() -> bool:
     """Return whether this call comes from a debugger's prompt, in the thread that the debugger has stopped."""
-    return _is_loaded() and _has_prompt(sys._getframe())
+    return _is_debugger_loaded() and _has_prompt(sys._getframe())
 
 
 def keep_running(thread: threading.Thread) -> None:
@@ -54,7 +54,7 @@ def keep_running(thread: threading.Thread) -> None:
     vars(thread).update(pydev_do_not_trace=True, is_pydev_daemon_thread=True)
 
 
-def _is_loaded() -> bool:
+def _is_debugger_loaded() -> bool:
     """Return whether a debugger has been imported, which is much cheaper to check than the stacks."""
     return "bdb" in sys.modules or "_pydevd_bundle" in sys.modules
 

@@ -20,7 +20,7 @@ _PART: Final = rf"({_NUMBER})\s*([a-z]+)"
 _PARTS: Final = rf"{_PART}(?:,?\s*{_PART})*"
 _ISO: Final = rf"p(?:{_NUMBER}w)?(?:{_NUMBER}d)?(?:t(?=\d)(?:{_NUMBER}h)?(?:{_NUMBER}m)?(?:{_NUMBER}s)?)?"
 """An ISO 8601 duration in lower case, without years or months, such as ``p1dt2h``."""
-_LONGEST: Final = 1_000
+_MAX_CHARACTERS: Final = 1_000
 
 
 def read_duration(text: str, *, is_bare_allowed: bool = False) -> float | None:
@@ -30,7 +30,7 @@ def read_duration(text: str, *, is_bare_allowed: bool = False) -> float | None:
     no fixed length.
     """
     lower = text.strip().lower()
-    if len(lower) > _LONGEST:
+    if len(lower) > _MAX_CHARACTERS:
         return None
     if is_bare_allowed and re.fullmatch(r"\d+(?:\.\d+)?", lower):
         return float(lower)

@@ -16,7 +16,7 @@ from typing import BinaryIO, Final
 from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 
-_PART_BYTES = 1_048_576
+_CHUNK_BYTES = 1_048_576
 BYTE_ORDER_MARK: Final = "\ufeff"
 
 
@@ -54,10 +54,10 @@ def read_at_most(stream: BinaryIO, what: str, max_bytes: int) -> bytes:
     Raises:
         InvalidOptionError: the stream is over the limit.
     """
-    chunks = [stream.read(_PART_BYTES)]
+    chunks = [stream.read(_CHUNK_BYTES)]
     allowed_bytes = max_bytes * (2 if is_wide(chunks[0]) else 1)
-    while len(chunks[-1]) == _PART_BYTES:
-        chunks.append(stream.read(_PART_BYTES))
+    while len(chunks[-1]) == _CHUNK_BYTES:
+        chunks.append(stream.read(_CHUNK_BYTES))
         if sum(map(len, chunks)) > allowed_bytes:
             raise InvalidOptionError(what, f"it is over the limit of {max_bytes >> 20} MiB; split it or pass less")
     return b"".join(chunks)

@@ -31,8 +31,8 @@ class ProcessExit:
         `is_ours`: whether osprotocol owns the process, and ends it once its engines are closed.
         `code`: the exit code.
         `format_line`: formats a message like a line of the log.
-        `has_leftovers`: whether steps that a shutdown stopped waiting for may still be executing.
-        `program_killers`: functions that kill the subprocesses that steps have started.
+        `has_abandoned_steps`: whether steps that a shutdown stopped waiting for may still be executing.
+        `subprocess_killers`: functions that kill the subprocesses that steps have started.
         `releases`: functions that hand runs over to other workers. Steps of those runs may still be executing here, so
         calling these is safe only immediately before the process ends.
     """
@@ -43,10 +43,10 @@ class ProcessExit:
 
     def reset(self) -> None:
         """Restore the initial state, in which the host program decides when the process ends."""
-        self.is_ours = self.has_leftovers = False
+        self.is_ours = self.has_abandoned_steps = False
         self.code = 0
         self.releases: list[Callable[[], None]] = []
-        self.program_killers: list[Callable[[], None]] = []
+        self.subprocess_killers: list[Callable[[], None]] = []
 
     def set_deadline(self, seconds: float, code: int) -> None:
         """Force an exit with `code` after `seconds`, if osprotocol owns the process.
@@ -55,7 +55,7 @@ class ProcessExit:
         """
         if self.is_ours:
             self.code = code
-            timer = threading.Timer(seconds, self._force)
+            timer = threading.Timer(seconds, self._exit_at_deadline)
             timer.name, timer.daemon = "osprotocol-exit", True
             timer.start()
 
@@ -63,9 +63,9 @@ class ProcessExit:
         """Format a log line for `os.write`, which unlike `logging` needs no lock that a stuck thread could hold."""
         return f"{self.format_line(message)}\n".encode()
 
-    def _force(self) -> None:
+    def _exit_at_deadline(self) -> None:
         with suppress(OSError, ValueError):
-            if system.can_write_at_once(_STDERR):  # a full pipe must not block the exit
+            if system.can_write_without_blocking(_STDERR):  # a full pipe must not block the exit
                 os.write(
                     _STDERR, self.last_line("osprotocol: code is still running after the time to stop; exiting anyway")
                 )
@@ -74,18 +74,18 @@ class ProcessExit:
     def exit_now(self, code: int) -> None:
         """Kill the subprocesses of running steps, and end the process without any other cleanup."""
         try:
-            self._kill_programs()
+            self._kill_subprocesses()
         finally:
             os._exit(code)
 
-    def _kill_programs(self) -> None:
-        for kill in self.program_killers:
+    def _kill_subprocesses(self) -> None:
+        for kill in self.subprocess_killers:
             kill()
 
     def release_runs(self) -> None:
         """Hand over the runs whose steps are still executing. The caller must then end the process at once."""
         flush_output()
-        self._kill_programs()
+        self._kill_subprocesses()
         while self.releases:
             self.releases.pop()()
 

@@ -51,7 +51,7 @@ class Ids:
         self._random = random.SystemRandom() if seed is None else random.Random(seed)
         # For speed, `run_id` caches the encoded time of the latest millisecond, and a supply of random characters.
         self._millisecond = -1
-        self._time = self._letters = ""
+        self._time_prefix = self._spare_characters = ""
         self._pool = 0
         self._pool_bits = 0
 
@@ -81,11 +81,14 @@ class Ids:
         """Return a new run id: 9 characters for the millisecond of `now` (in microseconds), then 11 random ones."""
         now //= 1_000
         if now != self._millisecond:
-            self._millisecond, self._time = now, _base32(now, _TIME_CHARACTERS)
-        if len(self._letters) < _RANDOM_CHARACTERS:
-            self._letters = self._random.randbytes(1_024).translate(_LETTERS).decode()
-        letters, self._letters = self._letters[:_RANDOM_CHARACTERS], self._letters[_RANDOM_CHARACTERS:]
-        return self._time + letters
+            self._millisecond, self._time_prefix = now, _base32(now, _TIME_CHARACTERS)
+        if len(self._spare_characters) < _RANDOM_CHARACTERS:
+            self._spare_characters = self._random.randbytes(1_024).translate(_LETTERS).decode()
+        letters, self._spare_characters = (
+            self._spare_characters[:_RANDOM_CHARACTERS],
+            self._spare_characters[_RANDOM_CHARACTERS:],
+        )
+        return self._time_prefix + letters
 
 
 def random_uuid() -> str:
@@ -116,7 +119,7 @@ def derived_fraction(seed: str, position: str) -> float:
     return (int.from_bytes(digest[:8], "big") >> 11) / (1 << 53)
 
 
-def typed_id(value: str) -> str:
+def normalize_id(value: str) -> str:
     """Return an id that a person has typed, in lower case.
 
     A value that is not ASCII text, apart from the ellipsis of a `short_id`, is returned unchanged for the lookup to
@@ -131,7 +134,7 @@ def short_id(run_id: str) -> str:
     return run_id if len(run_id) <= _SHORT_CHARACTERS else f"…{run_id[-_SHORT_CHARACTERS:]}"
 
 
-def id_ending(text: str) -> str | None:
+def parse_id_suffix(text: str) -> str | None:
     """Return the suffix of a run id that a text could be, or None if it cannot be one.
 
     A suffix is at least as long as a `short_id` and shorter than a whole id. Leading dots are optional, and removed.
@@ -146,8 +149,8 @@ def check_run_reference(value: str) -> str:
     Raises:
         InvalidNameError: the value is none of these.
     """
-    typed = typed_id(value)
-    return typed if id_ending(typed) else check_id(typed)
+    typed = normalize_id(value)
+    return typed if parse_id_suffix(typed) else check_id(typed)
 
 
 def check_id(value: str, what: str = "run id") -> str:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-_kept_names: set[str] = set()
+_protected_names: set[str] = set()
 _enabled: list[logging.Logger] = []
 """The protected loggers that were enabled when the current configuration call reached the first marker."""
 
@@ -33,14 +33,14 @@ class _Marker(logging.Logger):
 
 def keep_enabled(*names: str) -> None:
     """Exempt loggers and their children from ``disable_existing_loggers``."""
-    _kept_names.update(names)
+    _protected_names.update(names)
     # "_" sorts before all lower-case letters, and "~" after them.
-    for marker in (_Marker("_osprotocol", _note_enabled), _Marker("~osprotocol", _enable_again)):
+    for marker in (_Marker("_osprotocol", _record_enabled), _Marker("~osprotocol", _enable_again)):
         logging.root.manager.loggerDict.setdefault(marker.name, marker)
 
 
-def _note_enabled() -> None:
-    prefixes = tuple(f"{name}." for name in _kept_names)
+def _record_enabled() -> None:
+    prefixes = tuple(f"{name}." for name in _protected_names)
     logger_by_name = logging.root.manager.loggerDict.copy()
     protected = [logger for name, logger in logger_by_name.items() if f"{name}.".startswith(prefixes)]
     # `loggerDict` also holds placeholders for the parents of loggers, which the `isinstance` check skips.

@@ -25,7 +25,7 @@ _CLIENTS = (
     "httpcore httpcore2 httpx httpx2 jinja2 loguru msal oauthlib openai psycopg psycopg2 psycopg_pool pymongo pymysql "
     "redis requests requests_oauthlib slack_sdk sqlalchemy sqlmodel starlette structlog urllib3 websockets"
 )
-_KNOWN = INSTRUMENTATION | {*_FRAMEWORKS.split(), *_CLIENTS.split(), *sys.stdlib_module_names}
+_INFRASTRUCTURE = INSTRUMENTATION | {*_FRAMEWORKS.split(), *_CLIENTS.split(), *sys.stdlib_module_names}
 _INSTALLED = re.compile(r".*[/\\](?:site|dist)-packages[/\\][^/\\]+")
 PYTHON = os.path.dirname(os.__file__) + os.sep
 """The folder of the standard library, with a trailing separator."""
@@ -48,10 +48,10 @@ def is_infrastructure(module: str) -> bool:
     package = package_of(module)
     if package == "agents":  # the OpenAI Agents SDK, but users give their own packages this name too
         return "agents.function_schema" in sys.modules
-    return package in _KNOWN
+    return package in _INFRASTRUCTURE
 
 
-def note_application(function: object) -> None:
+def register_application_package(function: object) -> None:
     """Add the package of a workflow's or step's function to `application_packages`, unless it is infrastructure."""
     if not is_infrastructure(module := getattr(function, "__module__", "builtins")):
         application_packages.add(package_of(module))

@@ -28,10 +28,10 @@ STOP_SIGNALS: Final[tuple[signal.Signals, ...]] = tuple(
     getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)
 )
 """The signals that ask a process to end."""
-_process = os.getpid()
+_last_pid = os.getpid()
 """The id of the process for which `_resets` are up to date. It differs from `os.getpid()` just after a fork."""
 _resets: list[Callable[[], object]] = []
-_lock_by_process: dict[int, threading.Lock] = {}
+_lock_by_pid: dict[int, threading.Lock] = {}
 
 
 def is_windows() -> bool:
@@ -86,24 +86,24 @@ def after_any_fork(reset: Callable[[], object]) -> None:
     """Register a function to be called once in each forked child.
 
     Unlike `at_fork`, this also covers a fork by C code that skips Python's hooks, as uWSGI's does. The function is then
-    called at the child's next `notice_fork`.
+    called at the child's next `check_for_fork`.
     """
     _resets.append(reset)
 
 
-def notice_fork() -> None:
+def check_for_fork() -> None:
     """Call the functions registered with `after_any_fork`, if the process has forked since they were last called.
 
     Call this before using state that a fork invalidates.
     """
-    global _process
-    if _process != (pid := os.getpid()):
+    global _last_pid
+    if _last_pid != (pid := os.getpid()):
         # Each process has its own lock, because an inherited lock may be held by a thread that the child lacks.
-        with _lock_by_process.setdefault(pid, threading.Lock()):
-            if _process != pid:
+        with _lock_by_pid.setdefault(pid, threading.Lock()):
+            if _last_pid != pid:
                 for reset in _resets:
                     reset()
-                _process = pid
+                _last_pid = pid
 
 
 def is_uwsgi_master() -> bool:
@@ -113,4 +113,4 @@ def is_uwsgi_master() -> bool:
     return hasattr(uwsgi, "masterpid") and not uwsgi.worker_id() and uwsgi.masterpid() in (0, os.getpid())
 
 
-at_fork(after_in_child=notice_fork)
+at_fork(after_in_child=check_for_fork)

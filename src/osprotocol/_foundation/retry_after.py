@@ -15,7 +15,7 @@ from typing import Any, Final
 from osprotocol._foundation.clock import US_PER_S, from_datetime
 
 _MAX_WAIT_US: Final = 86_400 * US_PER_S
-_CAUSES: Final = 8
+_MAX_CAUSES: Final = 8
 """How many exceptions of a chain `delay_us_of` inspects. The bound also ends a cyclic chain."""
 _SECONDS: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
 
@@ -30,11 +30,11 @@ def retry_after_us(headers: Mapping[str, Any], now: int) -> int | None:
     for name, unit_us in (("retry-after-ms", 1_000), ("retry-after", US_PER_S)):  # model providers send the first
         if _SECONDS.fullmatch(text := value_by_name.get(name, "")):
             return int(min(float(text) * unit_us, _MAX_WAIT_US))
-    retry_at = _instant(value_by_name.get("retry-after", ""))
+    retry_at = _parse_http_date(value_by_name.get("retry-after", ""))
     return (
         None
         if retry_at is None
-        else min(max(retry_at - (_instant(value_by_name.get("date", "")) or now), 0), _MAX_WAIT_US)
+        else min(max(retry_at - (_parse_http_date(value_by_name.get("date", "")) or now), 0), _MAX_WAIT_US)
     )
 
 
@@ -43,7 +43,7 @@ def delay_us_of(error: BaseException | None, now: int) -> int:
 
     Clients expose the delay as ``error.response.headers``, ``error.headers`` or ``error.retry_after``.
     """
-    for _ in range(_CAUSES):
+    for _ in range(_MAX_CAUSES):
         if error is None:
             break
         for headers in (getattr(source, "headers", None) for source in (getattr(error, "response", None), error)):
@@ -55,7 +55,7 @@ def delay_us_of(error: BaseException | None, now: int) -> int:
     return 0
 
 
-def _instant(text: str) -> int | None:
+def _parse_http_date(text: str) -> int | None:
     """Parse an HTTP date to microseconds since 1970; return None if the text is not a date."""
     try:
         moment = parsedate_to_datetime(text)

@@ -30,8 +30,8 @@ _CONSOLE_DESCRIPTORS: Final = (1, 2)
 
 _log = logging.getLogger("osprotocol.logging")
 # This logger warns only once: the first record takes the semaphore, which is never released.
-_unused_warning = threading.Semaphore()
-_log.addFilter(lambda record: _unused_warning.acquire(blocking=False))  # also covers the records of step processes
+_warn_once = threading.Semaphore()
+_log.addFilter(lambda record: _warn_once.acquire(blocking=False))  # also covers the records of step processes
 _listener_by_queue_id: weakref.WeakValueDictionary[int, QueueListener] = weakref.WeakValueDictionary()
 
 

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
 T = TypeVar("T")
-_probed: WeakKeyDictionary[asyncio.AbstractEventLoop, tuple[object, bool]] = WeakKeyDictionary()
+_probe_by_loop: WeakKeyDictionary[asyncio.AbstractEventLoop, tuple[object, bool]] = WeakKeyDictionary()
 """For each loop, the task factory that `is_eager` last tested, and whether that factory is eager."""
 
 
@@ -36,9 +36,9 @@ def is_eager(loop: asyncio.AbstractEventLoop) -> bool:
     # `ctx.host` installs a factory that wraps the application's, which it keeps as `previous`.
     if (factory := getattr(factory, "previous", factory)) is None:
         return False
-    probe = _probed.get(loop)
+    probe = _probe_by_loop.get(loop)
     if probe is None or probe[0] is not factory:
-        probe = _probed[loop] = factory, Context().run(loop.create_task, _nothing()).done()
+        probe = _probe_by_loop[loop] = factory, Context().run(loop.create_task, _nothing()).done()
     return probe[1]
 
 

@@ -26,7 +26,7 @@ _KEYWORDS: Final = re.compile(r"(?:^|[\s;])dbname\s*=|^(?:host|user|server)\s*=.
 """Matches a connection string of keywords, such as ``host=db dbname=app``."""
 _VARIABLE: Final = re.compile(r"\$[{(]|(?<![^/\\\"'])\$[A-Za-z_]|\$[A-Z_]{2}|%[A-Z_]\w{2,}%|\{\{")
 """Matches an unexpanded variable of a shell or template: ``${X}``, ``$(X)``, ``$NAME``, ``%NAME%`` or ``{{``."""
-_FORMS: Final = "use a path, postgresql://USER@HOST/DATABASE or http://HOST:PORT"
+_VALID_FORMS_ADVICE: Final = "use a path, postgresql://USER@HOST/DATABASE or http://HOST:PORT"
 
 
 def is_url(value: object) -> bool:
@@ -124,20 +124,20 @@ def path_of(address: str) -> str:
             "file, or run 'osp move FILE postgresql://HOST/DATABASE'; see docs/upgrading-from-0.1.md",
         )
     if driver := _SQLITE_WITH_DRIVER.match(address):
-        return _expanded(_sqlalchemy_path(address[driver.end() :]))
+        return _reject_unexpanded_variables(_sqlalchemy_path(address[driver.end() :]))
     if "://" in address and not address.startswith("sqlite:"):
         scheme = _SCHEME.match(address)
         problem = f"'{scheme[1]}://' is not supported" if scheme else "does not begin with a valid scheme"
-        raise InvalidOptionError("url", f"{problem}; {_FORMS}")
+        raise InvalidOptionError("url", f"{problem}; {_VALID_FORMS_ADVICE}")
     path = system.path_in_url(address.removeprefix("sqlite:"))
     # An existing file is accepted however odd its name is. The checks below only prevent creating one.
     if _exists(path):
         return path
     if may_have_password(path) or _KEYWORDS.search(path):
-        raise InvalidOptionError("url", f"looks like a connection string, but is not a URL; {_FORMS}")
+        raise InvalidOptionError("url", f"looks like a connection string, but is not a URL; {_VALID_FORMS_ADVICE}")
     if re.fullmatch(r"[\w.-]*[\w-]:\d+", address):
         raise InvalidOptionError("url", f"{address!r} is not a file; for a server, use http://{address}")
-    return _expanded(path)
+    return _reject_unexpanded_variables(path)
 
 
 def _exists(path: str) -> bool:
@@ -145,13 +145,15 @@ def _exists(path: str) -> bool:
     return "\0" not in path and os.access(path, os.F_OK)
 
 
-def _expanded(path: str) -> str:
+def _reject_unexpanded_variables(path: str) -> str:
     """Return the path unchanged, or raise if a part that does not exist yet looks like an unexpanded variable."""
     parent, name = path.rstrip("/"), path
     while name and not _exists(parent):
         parent, name = os.path.split(parent)
         if _VARIABLE.search(name):
-            raise InvalidOptionError("url", f"{name!r:.60} looks like a variable that was not expanded; {_FORMS}")
+            raise InvalidOptionError(
+                "url", f"{name!r:.60} looks like a variable that was not expanded; {_VALID_FORMS_ADVICE}"
+            )
     return path
 
 

@@ -23,12 +23,12 @@ class Address:
     Attributes:
         url: the scheme, host, port and path, without a trailing slash.
         is_local: whether the host is this machine.
-        is_plain: whether the scheme is ``http``, so that traffic is not encrypted.
+        is_unencrypted: whether the scheme is ``http``, so that traffic is not encrypted.
     """
 
     url: str
     is_local: bool
-    is_plain: bool
+    is_unencrypted: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Token:
             raise InvalidOptionError("token", "is not a token from 'osp token create'")
 
 
-def read_address(url: str) -> Address:
+def parse_address(url: str) -> Address:
     """Validate the URL of a server, and return its address.
 
     Raises:
@@ -50,7 +50,7 @@ def read_address(url: str) -> Address:
             machine.
     """
     # No error quotes the whole URL, because any part of a malformed URL may be a password.
-    if _has_login(url):
+    if _has_credentials(url):
         raise InvalidOptionError("url", "contains a user name or password; set a token in OSP_TOKEN instead")
     try:
         parts = urlsplit(url)
@@ -73,7 +73,7 @@ def read_address(url: str) -> Address:
     return Address(normalized_url, is_local, is_plain)
 
 
-def _has_login(url: str) -> bool:
+def _has_credentials(url: str) -> bool:
     """Return whether a URL has a user name or password.
 
     `urlsplit` is not enough: in ``http://ann:pass/word@host``, it takes the end of the password for a path. So an "@"

@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from osprotocol._client.bulk import ACTION_BY_COMMAND
 from osprotocol._foundation import limits
-from osprotocol._foundation.ids import id_ending
+from osprotocol._foundation.ids import parse_id_suffix
 from osprotocol._lifecycle import commands as c
 from osprotocol._values.attachments import contents_of, embed_contents
 from osprotocol._values.json import decode, encode
@@ -28,9 +28,9 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.http import CancelBody, DelegateBody, ForkBody, GateBody, ReasonBody, RetryBody, VoteBody
 from osprotocol.protocol.run import RunOptions, refuse_connection
 
-_STARTS_AT_ONCE = 500
+_MAX_BATCH_INPUTS = 500
 """The most inputs in one request of `start_many`."""
-_BODY_BYTES = limits.PAYLOAD_BYTES
+_MAX_BATCH_BYTES = limits.PAYLOAD_BYTES
 """The most bytes of inputs in one request of `start_many`. A larger input is sent alone."""
 _ID = re.compile(r"[a-z0-9][a-z0-9_-]{0,127}", re.ASCII)
 """The form of an id. Other text identifies nothing, and must not become part of a path."""
@@ -47,7 +47,7 @@ def run_path(run_id: str, suffix: str = "") -> str:
     Raises:
         RunNotFoundError: no run can have that id.
     """
-    if not is_id(run_id) and not id_ending(run_id):
+    if not is_id(run_id) and not parse_id_suffix(run_id):
         raise RunNotFoundError(run_id)
     return f"/runs/{quote(run_id)}{suffix}"
 
@@ -72,7 +72,7 @@ def start_body(workflow: str, input_json: bytes, options: RunOptions | None) -> 
     Raises:
         NotSupportedError: the options have functions, which cannot be sent.
     """
-    return b'{"workflow":%b,"input":%b%b}' % (encode(workflow).encode(), input_json, _options(options))
+    return b'{"workflow":%b,"input":%b%b}' % (encode(workflow).encode(), input_json, _options_field(options))
 
 
 def start_many_bodies(
@@ -85,12 +85,12 @@ def start_many_bodies(
     Raises:
         NotSupportedError: the options have functions, which cannot be sent.
     """
-    options_field, start = _options(options), 0
+    options_field, start = _options_field(options), 0
     while start < len(inputs):
         end, batch_bytes = start, 0
         # A batch always takes its first input, however large that is.
-        while end < min(len(inputs), start + _STARTS_AT_ONCE) and (
-            end == start or batch_bytes + len(inputs[end]) < _BODY_BYTES
+        while end < min(len(inputs), start + _MAX_BATCH_INPUTS) and (
+            end == start or batch_bytes + len(inputs[end]) < _MAX_BATCH_BYTES
         ):
             batch_bytes += len(inputs[end]) + 1
             end += 1
@@ -104,7 +104,7 @@ def start_many_bodies(
         start = end
 
 
-def _options(options: RunOptions | None) -> bytes:
+def _options_field(options: RunOptions | None) -> bytes:
     """Return the ``options`` field of a body, with a leading comma; empty if there are no options."""
     refuse_connection(options)
     if options is not None and options.has_functions:
@@ -154,12 +154,12 @@ def bulk_body(run_ids: Sequence[str], command: c.ControlCommand) -> bytes:
     return encode({"action": ACTION_BY_COMMAND[type(command)].name, "runIds": run_ids, **options}).encode()
 
 
-def take_over_body(kind: str, after_step: str | None, again: bool) -> bytes:
+def retry_or_fork_body(kind: str, after_step: str | None, again: bool) -> bytes:
     """Return the body of a fork if `kind` is ``fork``, otherwise of a retry."""
     return body_of(ForkBody(after_step=after_step) if kind == "fork" else RetryBody(again=again))
 
 
-def request_of_command(run_id: str, command: c.Command) -> tuple[str, bytes]:
+def path_and_body_of(run_id: str, command: c.Command) -> tuple[str, bytes]:
     """Return the path and body of the POST request that executes a command.
 
     Raises:
@@ -176,7 +176,7 @@ def request_of_command(run_id: str, command: c.Command) -> tuple[str, bytes]:
             return run_path(run_id, "/cancel"), body_of(CancelBody(reason=command.reason, graceful=command.graceful))
         # Only a worker has an epoch. Without one, this is a gate: a request that a client adds from outside.
         case c.OpenRequest(epoch=None):
-            return run_path(run_id, "/requests"), _gate(command)
+            return run_path(run_id, "/requests"), _gate_body(command)
         case c.Vote():
             verb = "/approve" if command.approved else "/reject"
             body = body_of(VoteBody(reason=command.reason, seen=command.seen, channel=command.channel))
@@ -204,7 +204,7 @@ def _answer_path(run_id: str, request_id: str | None, suffix: str, kind: str) ->
     return request_path(request_id, suffix, kind)
 
 
-def _gate(command: c.OpenRequest) -> bytes:
+def _gate_body(command: c.OpenRequest) -> bytes:
     """Return the body that opens an input or approval request on a run from outside."""
     if command.kind == "input":
         gate = GateBody(
@@ -227,11 +227,11 @@ def _gate(command: c.OpenRequest) -> bytes:
     on_reject: Any = command.on_reject
     schema = decode(command.schema)
     gate = GateBody(kind="approval", prompt=command.prompt, config=config, schema=schema, on_reject=on_reject)
-    payload_field = b"" if command.payload is None else b',"payload":' + _with_contents(command.payload).encode()
+    payload_field = b"" if command.payload is None else b',"payload":' + _with_file_contents(command.payload).encode()
     return body_of(gate)[:-1] + payload_field + b"}"
 
 
-def _with_contents(payload: str) -> str:
+def _with_file_contents(payload: str) -> str:
     """Return a payload with the contents of its files embedded in the JSON, keeping its type metadata."""
     return encode(embed_contents(payload)) + metadata_of(payload) if contents_of(payload) else payload
 
@@ -252,24 +252,24 @@ def _filter_query(filter: Filter) -> dict[str, Any]:
         "workflow": filter.workflow,
         "label": [f"{name}={value}" for name, value in filter.labels.items()] or None,
         "text": filter.text or None,
-        "startedAfter": _instant("started_after", filter.started_after),
-        "startedBefore": _instant("started_before", filter.started_before),
+        "startedAfter": _format_instant("started_after", filter.started_after),
+        "startedBefore": _format_instant("started_before", filter.started_before),
         "parent": filter.parent_id,
-        "continued": _flag(filter.continued),
-        "children": _flag(filter.children),
-        "endedAfter": _instant("ended_after", filter.ended_after),
-        "endedBefore": _instant("ended_before", filter.ended_before),
+        "continued": _format_bool(filter.continued),
+        "children": _format_bool(filter.children),
+        "endedAfter": _format_instant("ended_after", filter.ended_after),
+        "endedBefore": _format_instant("ended_before", filter.ended_before),
         "failure": filter.failure,
         "arguments": filter.arguments,
-        "retrying": _flag(filter.retrying or None),
+        "retrying": _format_bool(filter.retrying or None),
     }
 
 
-def _flag(value: bool | None) -> str | None:
+def _format_bool(value: bool | None) -> str | None:
     return None if value is None else str(value).lower()
 
 
-def _instant(option: str, moment: datetime | None) -> str | None:
+def _format_instant(option: str, moment: datetime | None) -> str | None:
     """Return an instant in ISO 8601, or None for None. `option` names it in the error for a missing time zone."""
     if moment is not None and moment.tzinfo is None:
         raise InvalidOptionError(option, "needs a time zone; add tzinfo, such as datetime.UTC")

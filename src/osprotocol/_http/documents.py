@@ -17,9 +17,9 @@ from pydantic_core import from_json
 from osprotocol._http.address import is_loopback
 from osprotocol.errors import EngineError
 
-ANSWER_S = 10.0
+RESPONSE_TIMEOUT_S = 10.0
 """How long a server may take for its whole response."""
-ANSWER_BYTES = 1_048_576
+MAX_RESPONSE_BYTES = 1_048_576
 
 
 async def fetch(
@@ -41,17 +41,17 @@ async def fetch(
 
     Raises:
         EngineError: the server cannot be reached or is too slow, or the response is not a JSON object of at most
-            `ANSWER_BYTES`.
+            `MAX_RESPONSE_BYTES`.
     """
     import anyio
     import httpx2
 
     host = urlsplit(url).netloc
     try:
-        with anyio.fail_after(ANSWER_S):
-            status, body = await _read(url, form, auth, token, proxy)
+        with anyio.fail_after(RESPONSE_TIMEOUT_S):
+            status, body = await _send(url, form, auth, token, proxy)
     except TimeoutError:
-        raise EngineError(host, f"no answer within {ANSWER_S:g} s") from None
+        raise EngineError(host, f"no answer within {RESPONSE_TIMEOUT_S:g} s") from None
     except (httpx2.HTTPError, httpx2.InvalidURL) as error:
         raise EngineError(host, f"cannot be reached ({str(error) or type(error).__name__})") from None
     try:
@@ -63,7 +63,7 @@ async def fetch(
     return status, document
 
 
-async def _read(
+async def _send(
     url: str, form: Mapping[str, str] | None, auth: tuple[str, str] | None, token: str | None, proxy: str | None
 ) -> tuple[int, bytes]:
     """Send the request, and return the status code and body. `fetch` applies the timeout."""
@@ -75,18 +75,18 @@ async def _read(
         headers["Authorization"] = f"Bearer {token}"
     # With `trust_env`, httpx uses the environment's proxy. A request to this machine must not go through it.
     trust_env = proxy is None and not is_loopback(url_parts.hostname or "")
-    async with httpx2.AsyncClient(verify=_certificates(), timeout=None, trust_env=trust_env, proxy=proxy) as client:
+    async with httpx2.AsyncClient(verify=_tls_context(), timeout=None, trust_env=trust_env, proxy=proxy) as client:
         method = "GET" if form is None else "POST"
         async with client.stream(method, url, data=form, headers=headers, auth=auth) as response:
             body = bytearray()
             async for chunk in response.aiter_bytes():
                 body += chunk
-                if len(body) > ANSWER_BYTES:
-                    raise EngineError(url_parts.netloc, f"the answer is larger than {ANSWER_BYTES:,} bytes")
+                if len(body) > MAX_RESPONSE_BYTES:
+                    raise EngineError(url_parts.netloc, f"the answer is larger than {MAX_RESPONSE_BYTES:,} bytes")
             return response.status_code, bytes(body)
 
 
 @cache
-def _certificates() -> ssl.SSLContext:
+def _tls_context() -> ssl.SSLContext:
     """Return the default TLS context. It is cached, because loading the system's certificates is slow."""
     return ssl.create_default_context()

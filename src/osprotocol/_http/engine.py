@@ -1,11 +1,11 @@
 """`HttpEngine`: implements `Engine` by calling the API of a remote ``osp serve``.
 
 `connect` creates it for an http or https URL. The methods that have no docstring here are documented on `Engine`, in
-`osprotocol/engine.py`. Most build a request with `bodies`, send it through `Calls`, and parse the response with `load`.
-In this file, `detail` is the parsed JSON of a `RunDetail`, the API's full description of a run.
+`osprotocol/engine.py`. Most build a request with `bodies`, send it through `Transport`, and parse the response with
+`load`. In this file, `detail` is the parsed JSON of a `RunDetail`, the API's full description of a run.
 
-Live changes arrive on one `Stream` of all the server's events. It drives `Watches`, which updates the handles of runs,
-and wakes the iterators of `events`. Both then query the server for what has changed.
+Live changes arrive on one `EventStream` of all the server's events. It drives `Watches`, which updates the handles of
+runs, and wakes the iterators of `events`. Both then query the server for what has changed.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ from osprotocol._foundation.ids import Ids, check_name
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._http import bodies
 from osprotocol._http.address import Address, Token
-from osprotocol._http.calls import Calls
 from osprotocol._http.logs import RecentLogs
-from osprotocol._http.parts import parts_of, stream_of
-from osprotocol._http.stream import Stream
-from osprotocol._http.updates import METADATA_KEY, ReceivedUpdate, as_promised, load, load_request
+from osprotocol._http.parts import follow_parts, follow_stream
+from osprotocol._http.stream import EventStream
+from osprotocol._http.transport import Transport
+from osprotocol._http.updates import METADATA_KEY, ReceivedUpdate, load, load_request, translate_response_errors
 from osprotocol._http.watches import Watches
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
 from osprotocol._text.alerts import Alerts
-from osprotocol._tracing.error_log import ErrorLog, is_refusal
+from osprotocol._tracing.error_log import ErrorLog, is_rejection
 from osprotocol._values.identity.sets import ReorderedJson
 from osprotocol._values.json import encode
 from osprotocol._values.notes_field import NOTES
@@ -87,7 +87,7 @@ T = TypeVar("T")
 W = TypeVar("W", bound=Wire)
 
 
-def _asking(
+def _calls_server(
     method: Callable[Concatenate[HttpEngine, P], Awaitable[T]],
 ) -> Callable[Concatenate[HttpEngine, P], Coroutine[Any, Any, T]]:
     """Decorate a method that calls the server: check the engine first, and translate errors of a malformed response."""
@@ -95,7 +95,7 @@ def _asking(
     @wraps(method)
     async def wrapper(engine: HttpEngine, /, *args: P.args, **kwargs: P.kwargs) -> T:
         engine._check_open()
-        with as_promised():
+        with translate_response_errors():
             return await method(engine, *args, **kwargs)
 
     return wrapper
@@ -126,24 +126,26 @@ class HttpEngine:
         self, address: Address, token: Token | None, *, clock: Clock | None = None, ids: Ids | None = None
     ) -> None:
         self.person = ""
-        self.calls = Calls(address, token, ids or Ids())
-        self.stream = Stream(self.calls, self._is_interested, self._on_message, self._on_open, self._ring)
-        self.watches = Watches(self.calls, self.stream.ensure)
+        self.transport = Transport(address, token, ids or Ids())
+        self.stream = EventStream(
+            self.transport, self._has_listeners, self._on_message, self._on_open, self._wake_iterators
+        )
+        self.watches = Watches(self.transport, self.stream.ensure_started)
         self.clock = clock or SystemClock()
         self.notices = Alerts()
         self._info_by_name: dict[str, WorkflowInfo] = {}
         """The server's workflows, cached because `workflows` is synchronous."""
         self._logs = RecentLogs()
-        self._reading: dict[str, asyncio.Task[None]] = {}
+        self._log_task_by_run: dict[str, asyncio.Task[None]] = {}
         """The background tasks that refresh `_logs`, by run id."""
         self._errors = ErrorLog()
-        self._bells: dict[asyncio.Event, str | None] = {}
+        self._run_id_by_wakeup: dict[asyncio.Event, str | None] = {}
         """The wakeup event of each active `events` iterator, with the id of its run; None for all runs."""
         self._loop = asyncio.get_running_loop()
-        self._process = os.getpid()
+        self._pid = os.getpid()
         self._closed = False
-        self._takes_own_timeout = False
-        """Whether the server accepts `Cancel.has_own_timeout`; see `_as_server_takes`."""
+        self._supports_own_timeout = False
+        """Whether the server accepts `Cancel.has_own_timeout`; see `_compatible_options`."""
 
     async def begin(self) -> None:
         """Load the token's owner, the server's features and its workflows. Fails at once if the server is down.
@@ -153,43 +155,43 @@ class HttpEngine:
             UnreachableError: the server does not respond.
         """
         try:
-            me = load(Me, await self.calls.get("/me", should_retry=False))
+            me = load(Me, await self.transport.get("/me", should_retry=False))
             self.person = me.name
-            self.calls.takes_notes = NOTES in me.features
-            self._takes_own_timeout = _OWN_TIMEOUT in me.features
+            self.transport.supports_notes = NOTES in me.features
+            self._supports_own_timeout = _OWN_TIMEOUT in me.features
             await self._load_workflows()
         except (ValueError, TypeError, LookupError, AttributeError):
             raise EngineError(
-                self.calls.address.url, "not an 'osp serve' server: its response has an unknown form"
+                self.transport.address.url, "not an 'osp serve' server: its response has an unknown form"
             ) from None
 
-    async def _items(self, model_class: type[W], path: str) -> list[W]:
+    async def _read_list(self, model_class: type[W], path: str) -> list[W]:
         """Return all items of a list that is not paginated."""
-        return [load(model_class, item) for item in (await self.calls.get(path))["items"]]
+        return [load(model_class, item) for item in (await self.transport.get(path))["items"]]
 
     def _check_open(self) -> None:
         """Raise if the engine is closed, or is used from another process or event loop than its own."""
         if self._closed:
             raise EngineClosedError()
-        if os.getpid() != self._process:
+        if os.getpid() != self._pid:
             raise ForkedProcessError()
         if asyncio.get_running_loop() is not self._loop:
             raise WrongLoopError()
 
     # --------------------------------------------------------------------- live
 
-    def _is_interested(self) -> bool:
+    def _has_listeners(self) -> bool:
         """Return whether a watched run or an `events` iterator needs the live stream."""
-        return bool(self.watches) or bool(self._bells)
+        return bool(self.watches) or bool(self._run_id_by_wakeup)
 
     def _on_open(self) -> None:
         """Have all listeners query the server, because the live stream may have missed events."""
-        self.watches.ask_all()
-        self._ring()
+        self.watches.refresh_all()
+        self._wake_iterators()
 
-    def _ring(self) -> None:
+    def _wake_iterators(self) -> None:
         """Wake every `events` iterator, so that it queries the server again."""
-        for wakeup in self._bells:
+        for wakeup in self._run_id_by_wakeup:
             wakeup.set()
 
     def _on_message(self, kind: str, payload: Any) -> None:
@@ -200,28 +202,31 @@ class HttpEngine:
                 self._logs.add(run_id, [load(LogLine, payload)])
         elif isinstance(payload, dict) and "number" in payload and "runId" in payload:
             self.watches.on_event(payload)
-            for wakeup, run_id in self._bells.items():
+            for wakeup, run_id in self._run_id_by_wakeup.items():
                 if run_id is None or run_id == payload["runId"]:
                     wakeup.set()
 
-    def _updated(self, detail: dict[str, Any], listener: Listener | None, generation: int, reply: Any = None) -> Update:
+    def _publish_update(
+        self, detail: dict[str, Any], listener: Listener | None, generation: int, reply: Any = None
+    ) -> Update:
         """Return the `Update` for a response, notify the run's existing listeners, and subscribe a new one.
 
         Args:
             detail: the run, as the server has returned it.
             listener: the listener to subscribe, if any.
-            generation: what `Watches.mark` returned before the request. Unused without a listener, so callers pass 0.
+            generation: what `Watches.generation` returned before the request. Unused without a listener, so callers
+                pass 0.
             reply: see `Update.reply`.
         """
         update = ReceivedUpdate(detail, reply=reply)
-        self.watches.tell(detail)
+        self.watches.notify(detail)
         if listener is not None and not update.status.is_final:
             self.watches.add(update.run_id, update.event, listener, generation)
         return update
 
     # --------------------------------------------------------------- the verbs
 
-    @_asking
+    @_calls_server
     async def start(
         self,
         workflow: Workflow[..., Any] | str,
@@ -233,31 +238,32 @@ class HttpEngine:
         if options is not None and not isinstance(workflow, str):
             # A function cannot be sent, so compute the key of the run's limit here.
             options = workflow._keyed(options, data)
-        generation = self.watches.mark()
+        generation = self.watches.generation()
         try:
-            detail = await self._as_starters(
-                options, lambda final_options: self.calls.post("/runs", bodies.start_body(name, data, final_options))
+            detail = await self._post_start(
+                options,
+                lambda final_options: self.transport.post("/runs", bodies.start_body(name, data, final_options)),
             )
         except IdempotencyConflictError:
             # Old releases only: they did not sort sets, so the idempotency key may belong to this input unsorted.
             if not isinstance(data, ReorderedJson):
                 raise
             return await self.start(workflow, data.unsorted_json, options, listener)
-        return self._updated(detail, listener, generation, reply=detail["id"])
+        return self._publish_update(detail, listener, generation, reply=detail["id"])
 
-    @_asking
+    @_calls_server
     async def start_many(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions | None, first: int = 0
     ) -> list[str]:
         async def post(final_options: RunOptions | None) -> list[str]:
             run_ids: list[str] = []
             for body in bodies.start_many_bodies(workflow.name, inputs, final_options, first):
-                run_ids += (await self.calls.post("/runs/many", body))["runIds"]
+                run_ids += (await self.transport.post("/runs/many", body))["runIds"]
             return run_ids
 
-        return await self._as_starters(options, post)
+        return await self._post_start(options, post)
 
-    @_asking
+    @_calls_server
     async def check_start(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions, *, is_many: bool
     ) -> None:
@@ -269,27 +275,27 @@ class HttpEngine:
         self._catalog().require(workflow.name)
 
     async def _load_workflows(self) -> None:
-        self._info_by_name = {info.name: info for info in await self._items(WorkflowInfo, "/workflows")}
+        self._info_by_name = {info.name: info for info in await self._read_list(WorkflowInfo, "/workflows")}
 
-    def _as_server_takes(self, options: RunOptions) -> RunOptions:
+    def _compatible_options(self, options: RunOptions) -> RunOptions:
         """Return options that the server accepts.
 
         Old releases only: such a server takes a cleanup timeout of exactly 10 s for the default, and rejects the field
         that marks it as explicit. The field is then dropped, and the loss is logged.
         """
-        if self._takes_own_timeout or not options._has_own_ten_seconds:
+        if self._supports_own_timeout or not options._has_explicit_default_timeout:
             return options
         problem = NotSupportedError("Cancel.has_own_timeout", "http", "upgrade the server, or set 10_001")
         self._errors.report("the server takes graceful_timeout_ms=10_000 for the default", problem)
         return options._with_default_cleanup_timeout()
 
-    async def _as_starters(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
+    async def _post_start(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
         """Complete the options of a start, and call `post` with them.
 
         A run that a step or callback starts inherits the *starters* of that code's run: the people who started it, and
         whom `four_eyes` bars from approving. The server cannot see the calling code, so they are sent in `by`.
         """
-        options = options and self._as_server_takes(options)
+        options = options and self._compatible_options(options)
         if options is not None and (options.start_at or options.expires):
             # A test may have frozen the time of this process, but not that of the server.
             start_at = for_server(options.start_at, self.clock)
@@ -307,7 +313,7 @@ class HttpEngine:
         self._errors.report("a run that a step starts does not get the starters of the step's run", problem)
         return await post(options)
 
-    @_asking
+    @_calls_server
     async def take_over(
         self,
         run_id: str,
@@ -318,36 +324,38 @@ class HttpEngine:
         again: bool = False,
         by: str | None = None,
     ) -> Update:
-        generation = self.watches.mark()
+        generation = self.watches.generation()
         path = bodies.run_path(run_id, f"/{kind}")
-        body, token = bodies.take_over_body(kind, after_step, again), await self._token_for(by or self.person)
-        detail = await self.calls.post(path, body, token=token)
-        return self._updated(detail, listener, generation, reply=detail["id"])
+        body, token = bodies.retry_or_fork_body(kind, after_step, again), await self._token_for(by or self.person)
+        detail = await self.transport.post(path, body, token=token)
+        return self._publish_update(detail, listener, generation, reply=detail["id"])
 
-    @_asking
+    @_calls_server
     async def execute(self, run_id: str, command: c.Command) -> Update:
-        path, body = bodies.request_of_command(run_id, command)
-        response_json = await self.calls.post(
+        path, body = bodies.path_and_body_of(run_id, command)
+        response_json = await self.transport.post(
             path, body, token=await self._token_for(getattr(command, "by", self.person))
         )
         if isinstance(command, c.Pause | c.Resume | c.Cancel | c.RetryNow):  # these routes return the run
-            return self._updated(response_json, None, 0, reply=True)
+            return self._publish_update(response_json, None, 0, reply=True)
         # The other routes return the request that was opened or answered, so read the run separately.
-        detail = await self.calls.get(bodies.run_path(run_id))
-        return self._updated(detail, None, 0, reply=load_request(response_json))
+        detail = await self.transport.get(bodies.run_path(run_id))
+        return self._publish_update(detail, None, 0, reply=load_request(response_json))
 
     async def steer(self, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
         for start in range(0, len(run_ids), limits.PAGE_SIZE):
-            for result in await self._steer_page(run_ids[start : start + limits.PAGE_SIZE], command):
+            for result in await self._control_batch(run_ids[start : start + limits.PAGE_SIZE], command):
                 yield result
 
-    @_asking
-    async def _steer_page(self, run_ids: Sequence[str], command: c.ControlCommand) -> list[BulkResult]:
+    @_calls_server
+    async def _control_batch(self, run_ids: Sequence[str], command: c.ControlCommand) -> list[BulkResult]:
         body, token = bodies.bulk_body(run_ids, command), await self._token_for(command.by)
-        return [load(BulkResult, item) for item in (await self.calls.post("/runs/bulk", body, token=token))["items"]]
+        return [
+            load(BulkResult, item) for item in (await self.transport.post("/runs/bulk", body, token=token))["items"]
+        ]
 
     async def _token_for(self, by: str) -> Token | None:
-        """Check that `by` is the signed-in person, and return None, which tells `Calls.post` to use the client's token.
+        """Check that `by` is the signed-in person. Return None, so that `Transport.post` uses the client's token.
 
         Raises:
             NotPermittedError: `by` is another person.
@@ -356,20 +364,20 @@ class HttpEngine:
             raise NotPermittedError(self.person, f"act as {by!r}", f"connect with a token of {by} instead")
         return None
 
-    @_asking
+    @_calls_server
     async def send(self, message: Message, run_id: str | None = None) -> int:
         path = "/messages" if run_id is None else bodies.run_path(run_id, "/messages")
         token = await self._token_for(message.by or self.person)
-        return int((await self.calls.post(path, bodies.message_body(message), token=token))["runs"])
+        return int((await self.transport.post(path, bodies.message_body(message), token=token))["runs"])
 
-    @_asking
+    @_calls_server
     async def call(self, run_id: str, call: Message, timeout_s: float | None) -> bytes:
         # The server waits for the reply for a limited time, and then responds "pending". Repeat until it has one.
         began_s = monotonic_s()
         while True:
             remaining_ms = None if timeout_s is None else max(1, round(1_000 * (began_s + timeout_s - monotonic_s())))
             try:
-                response_json = await self.calls.post(
+                response_json = await self.transport.post(
                     bodies.run_path(run_id, "/calls"), bodies.call_body(call, remaining_ms)
                 )
             except UnreachableError:
@@ -379,90 +387,92 @@ class HttpEngine:
             if not response_json["pending"]:
                 return f"{encode(response_json['result'])}{response_json.get(METADATA_KEY, '')}".encode()
 
-    @_asking
+    @_calls_server
     async def state(self, run_id: str) -> bytes:
-        response_json = await self.calls.get(bodies.run_path(run_id, "/state"))
+        response_json = await self.transport.get(bodies.run_path(run_id, "/state"))
         return f"{encode(response_json['state'])}{response_json.get(METADATA_KEY, '')}".encode()
 
-    @_asking
+    @_calls_server
     async def schedules(self) -> list[ScheduleInfo]:
-        return await self._items(ScheduleInfo, "/schedules")
+        return await self._read_list(ScheduleInfo, "/schedules")
 
-    @_asking
+    @_calls_server
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
-        schedule = schedule._replace(options=self._as_server_takes(schedule.options))
-        return await self._schedule("/schedules", bodies.schedule_body(schedule), by)
+        schedule = schedule._replace(options=self._compatible_options(schedule.options))
+        return await self._post_schedule("/schedules", bodies.schedule_body(schedule), by)
 
-    @_asking
+    @_calls_server
     async def change_schedule(self, name: str, action: ScheduleAction, by: str | None) -> ScheduleInfo:
-        return await self._schedule(bodies.schedule_path(name, action), b"{}", by)
+        return await self._post_schedule(bodies.schedule_path(name, action), b"{}", by)
 
-    async def _schedule(self, path: str, body: bytes, by: str | None) -> ScheduleInfo:
+    async def _post_schedule(self, path: str, body: bytes, by: str | None) -> ScheduleInfo:
         """Post a change of a schedule, and return the schedule."""
-        return load(ScheduleInfo, await self.calls.post(path, body, token=await self._token_for(by or self.person)))
+        return load(ScheduleInfo, await self.transport.post(path, body, token=await self._token_for(by or self.person)))
 
-    @_asking
+    @_calls_server
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         body, token = bodies.body_of(BackfillBody(start=start, end=end)), await self._token_for(by or self.person)
-        response_json = await self.calls.post(bodies.schedule_path(name, "backfill"), body, token=token)
+        response_json = await self.transport.post(bodies.schedule_path(name, "backfill"), body, token=token)
         return [str(run_id) for run_id in response_json["runIds"]]
 
-    @_asking
+    @_calls_server
     async def trigger(self, name: str, by: str | None) -> str:
         token = await self._token_for(by or self.person)
-        detail = await self.calls.post(bodies.schedule_path(name, "trigger"), b"{}", token=token)
+        detail = await self.transport.post(bodies.schedule_path(name, "trigger"), b"{}", token=token)
         return str(detail["id"])
 
-    @_asking
+    @_calls_server
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
-        path, generation = bodies.run_path(run_id), self.watches.mark()
+        path, generation = bodies.run_path(run_id), self.watches.generation()
         detail, log_page = await asyncio.gather(
-            self.calls.get(path), self.calls.get(path + "/logs", _newest(limits.LOG_LINES_IN_MEMORY))
+            self.transport.get(path), self.transport.get(path + "/logs", _newest_query(limits.LOG_LINES_IN_MEMORY))
         )
         self._logs.add(detail["id"], [load(LogLine, line) for line in log_page["items"]])
-        return self._updated(detail, listener, generation)
+        return self._publish_update(detail, listener, generation)
 
-    @_asking
+    @_calls_server
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
-        page = await self.calls.get("/runs", bodies.runs_query(filter, limit, cursor))
+        page = await self.transport.get("/runs", bodies.runs_query(filter, limit, cursor))
         return Page(items=tuple(load(RunSnapshot, item) for item in page["items"]), next_cursor=page["nextCursor"])
 
-    @_asking
+    @_calls_server
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
-        page = await self.calls.get("/requests", bodies.requests_query(filter, limit, cursor))
+        page = await self.transport.get("/requests", bodies.requests_query(filter, limit, cursor))
         return Page(items=tuple(map(load_request, page["items"])), next_cursor=page["nextCursor"])
 
-    @_asking
+    @_calls_server
     async def find_request(self, request_id: str) -> Request:
-        response_json = await self.calls.get(bodies.request_path(request_id))
+        response_json = await self.transport.get(bodies.request_path(request_id))
         request = load_request(response_json)
-        request._annex = response_json.get(METADATA_KEY, "")
+        request._gate_type_metadata = response_json.get(METADATA_KEY, "")
         return request
 
     def recent_logs(self, run_id: str) -> list[str]:
         """Return the cached lines at once, and fetch newer ones in the background for the next call."""
-        if not self._closed and run_id not in self._reading:
-            self._reading[run_id] = start_task(self._read_logs(run_id), self._loop)
-        return self._logs.newest(run_id)
+        if not self._closed and run_id not in self._log_task_by_run:
+            self._log_task_by_run[run_id] = start_task(self._read_logs(run_id), self._loop)
+        return self._logs.messages(run_id)
 
     async def _read_logs(self, run_id: str) -> None:
         """Add the lines after the last cached one to the cache; the newest lines if none is cached."""
-        last_number = self._logs.last(run_id)
+        last_number = self._logs.last_number(run_id)
         try:
             await self.logs(run_id, last_number, limits.PAGE_SIZE if last_number else -limits.LOG_LINES_IN_MEMORY)
         except Exception as error:  # noqa: BLE001 - the next call of `recent_logs` tries again
-            if not is_refusal(error):
+            if not is_rejection(error):
                 self._errors.report("cannot read the log of a run", error)
         finally:
-            del self._reading[run_id]
+            del self._log_task_by_run[run_id]
 
-    @_asking
+    @_calls_server
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
-        lines = [load(LogLine, line) for line in await self._numbered(bodies.run_path(run_id, "/logs"), after, limit)]
+        lines = [
+            load(LogLine, line) for line in await self._read_numbered(bodies.run_path(run_id, "/logs"), after, limit)
+        ]
         self._logs.add(run_id, lines)
         return lines
 
-    async def _numbered(self, path: str, after: int, limit: int) -> list[dict[str, Any]]:
+    async def _read_numbered(self, path: str, after: int, limit: int) -> list[dict[str, Any]]:
         """Return up to `limit` events or log lines with a number above `after`, reading as many pages as needed.
 
         A negative `limit` returns the newest items instead, and ignores `after`.
@@ -470,30 +480,30 @@ class HttpEngine:
         if limit < 0:
             # The server returns only one page of the newest items. For more, read all of them and keep the end.
             if -limit > limits.PAGE_SIZE:
-                return (await self._numbered(path, 0, limits.NUMBER))[limit:]
-            return list((await self.calls.get(path, _newest(-limit)))["items"])
+                return (await self._read_numbered(path, 0, limits.NUMBER))[limit:]
+            return list((await self.transport.get(path, _newest_query(-limit)))["items"])
         items: list[dict[str, Any]] = []
         while len(items) < limit:
             page_limit = min(limit - len(items), limits.PAGE_SIZE)
-            page = await self.calls.get(path, {"after": after, "limit": page_limit})
+            page = await self.transport.get(path, {"after": after, "limit": page_limit})
             items += page["items"]
             if page["nextCursor"] is None:
                 break
             after = page["nextCursor"]
         return items
 
-    @_asking
+    @_calls_server
     async def steps(self, run_id: str) -> list[StepRecord]:
-        return await self._items(StepRecord, bodies.run_path(run_id, "/steps"))
+        return await self._read_list(StepRecord, bodies.run_path(run_id, "/steps"))
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         self._check_open()
         if run_id is not None:
             # The id may be shortened, but `_on_message` compares whole ids.
-            run_id = ReceivedUpdate(await self.calls.get(bodies.run_path(run_id))).run_id
+            run_id = ReceivedUpdate(await self.transport.get(bodies.run_path(run_id))).run_id
         wakeup, initial_after = asyncio.Event(), after
-        self._bells[wakeup] = run_id
-        self.stream.ensure()
+        self._run_id_by_wakeup[wakeup] = run_id
+        self.stream.ensure_started()
         try:
             while not self._closed:
                 # Clear before the query, so that an event that arrives during it is not missed.
@@ -512,19 +522,19 @@ class HttpEngine:
                     await wakeup.wait()
             raise EngineClosedError()
         finally:
-            del self._bells[wakeup]
+            del self._run_id_by_wakeup[wakeup]
 
-    @_asking
+    @_calls_server
     async def _next_events(self, run_id: str | None, after: int) -> list[Event]:
         """Return the next non-empty page of events; an empty list if there are no more events for now."""
         path = "/events" if run_id is None else bodies.run_path(run_id, "/events")
         while True:
-            page = await self.calls.get(path, {"after": after, "limit": limits.PAGE_SIZE})
+            page = await self.transport.get(path, {"after": after, "limit": limits.PAGE_SIZE})
             if page["items"] or page["nextCursor"] is None:
                 return [load(Event, item) for item in page["items"]]
             after = page["nextCursor"]
 
-    @_asking
+    @_calls_server
     async def _has_ended(self, run_id: str, after: int, first: int) -> bool:
         """Return whether a run has ended and all its events have been yielded.
 
@@ -533,15 +543,15 @@ class HttpEngine:
         Raises:
             StoreError: an event that was yielded no longer exists, because a database failover has lost it.
         """
-        update = ReceivedUpdate(await self.calls.get(bodies.run_path(run_id)))
+        update = ReceivedUpdate(await self.transport.get(bodies.run_path(run_id)))
         if after > max(first, update.event):
             raise StoreError("the database", "a failover has lost events of this stream; read them again")
         return update.status.is_final and after >= update.event
 
-    @_asking
+    @_calls_server
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         path = "/events" if run_id is None else bodies.run_path(run_id, "/events")
-        return [load(Event, item) for item in await self._numbered(path, after, limit)]
+        return [load(Event, item) for item in await self._read_numbered(path, after, limit)]
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         events = await self.read_events(run_id, after, limit)
@@ -552,11 +562,11 @@ class HttpEngine:
 
     def parts(self, run_id: str) -> AsyncIterator[Part]:
         self._check_open()
-        return parts_of(self.calls, run_id)
+        return follow_parts(self.transport, run_id)
 
     def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
         """Return the items of a run's stream after a cursor."""
-        return stream_of(self.calls, run_id, after)
+        return follow_stream(self.transport, run_id, after)
 
     async def whole(self, holder: Holder) -> Holder:
         return holder  # the server has already replaced the preview with the value
@@ -564,33 +574,33 @@ class HttpEngine:
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
         self._check_open()
         path = bodies.run_path(run_id, f"/values/{quote(digest, safe='')}")
-        yield await self.calls.download(path, digest)
+        yield await self.transport.download(path, digest)
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
         self._check_open()
-        return await self.calls.download_file(bodies.request_path(request_id, f"/files/{quote(digest, safe='')}"))
+        return await self.transport.download_file(bodies.request_path(request_id, f"/files/{quote(digest, safe='')}"))
 
     async def settled(self, run_id: str) -> None:
         """Return at once. Callbacks run in the server's processes, so there is nothing to wait for here."""
 
     # -------------------------------------------------------------- maintenance
 
-    @_asking
+    @_calls_server
     async def delete(self, run_id: str) -> None:
-        await self.calls.delete(bodies.run_path(run_id))
+        await self.transport.delete(bodies.run_path(run_id))
 
     async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
         # False: keep the runs that the pruned runs have started.
         return (await self.prune_and_report(older_than, only or Filter(), False)).runs
 
-    @_asking
+    @_calls_server
     async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self.clock.now()) - older_than
         body = PruneBody(
             older_than=older_than, workflow=only.workflow, labels=dict(only.labels) or None, started=started or None
         )
-        return load(Removed, await self.calls.post("/runs/prune", bodies.body_of(body)))
+        return load(Removed, await self.transport.post("/runs/prune", bodies.body_of(body)))
 
     async def backup(self, target: Path) -> None:
         raise NotSupportedError("backup", "http", "run 'osp backup' on the server's machine")
@@ -601,61 +611,61 @@ class HttpEngine:
     def _catalog(self) -> Catalog:
         return Catalog(self._info_by_name, self._info_by_name.__getitem__)
 
-    @_asking
+    @_calls_server
     async def queues(self) -> list[QueueHealth]:
-        return await self._items(QueueHealth, "/queues")
+        return await self._read_list(QueueHealth, "/queues")
 
-    @_asking
+    @_calls_server
     async def statistics(self) -> Statistics:
-        return load(Statistics, await self.calls.get("/statistics"))
+        return load(Statistics, await self.transport.get("/statistics"))
 
-    @_asking
+    @_calls_server
     async def failures(self, filter: Filter, columns: int) -> Failures:
-        return load(Failures, await self.calls.get("/statistics/failures", bodies.period_query(filter, columns)))
+        return load(Failures, await self.transport.get("/statistics/failures", bodies.period_query(filter, columns)))
 
-    @_asking
+    @_calls_server
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
-        return load(Histogram, await self.calls.get("/statistics/histogram", bodies.period_query(filter, columns)))
+        return load(Histogram, await self.transport.get("/statistics/histogram", bodies.period_query(filter, columns)))
 
-    @_asking
+    @_calls_server
     async def problems(self) -> list[str]:
         try:
             # Any request would do. This only tests whether the server responds.
-            await self.calls.get("/workers")
+            await self.transport.get("/workers")
         except UnreachableError as error:
             return [str(error)]
         return []
 
-    @_asking
+    @_calls_server
     async def workers(self) -> list[WorkerInfo]:
-        return await self._items(WorkerInfo, "/workers")
+        return await self._read_list(WorkerInfo, "/workers")
 
-    @_asking
+    @_calls_server
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
         path = f"/{kind}s/{check_name(name, f'{kind} name')}/{'pause' if paused else 'resume'}"
         body, token = bodies.body_of(ReasonBody(reason=reason)), await self._token_for(by)
-        return load(PauseInfo, await self.calls.post(path, body, token=token))
+        return load(PauseInfo, await self.transport.post(path, body, token=token))
 
-    @_asking
+    @_calls_server
     async def evict(self, worker_id: str) -> int:
         if not bodies.is_id(worker_id):
             raise WorkerNotFoundError(worker_id)
-        return int((await self.calls.post(f"/workers/{worker_id}/evict"))["runs"])
+        return int((await self.transport.post(f"/workers/{worker_id}/evict"))["runs"])
 
     async def close(self) -> None:
         if self._closed:
             return
         self._closed = True
         self.notices.close()
-        self._ring()
+        self._wake_iterators()
         # Stop the requests before cancelling tasks. A connection that a cancelled task is making would stay open.
-        await self.calls.stop()
-        await cancel_all(*self._reading.values())
+        await self.transport.stop()
+        await cancel_all(*self._log_task_by_run.values())
         await self.stream.close()
         await self.watches.close()
-        await self.calls.close()
+        await self.transport.close()
 
 
-def _newest(limit: int) -> dict[str, Any]:
+def _newest_query(limit: int) -> dict[str, Any]:
     """Return the query parameters for the newest `limit` items of a list."""
     return {"newest": "true", "limit": limit}

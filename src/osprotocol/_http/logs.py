@@ -13,7 +13,7 @@ from osprotocol._foundation import limits
 from osprotocol.protocol.events import LogLine
 
 # The most runs whose lines are kept. The run that was updated least recently is evicted first.
-_RUNS = 200
+_MAX_RUNS = 200
 
 
 class RecentLogs:
@@ -29,14 +29,14 @@ class RecentLogs:
         message_by_number.update((line.number, line.message) for line in lines)
         for number in sorted(message_by_number)[: -limits.LOG_LINES_IN_MEMORY]:
             del message_by_number[number]
-        while len(self._lines_by_run) > _RUNS:
+        while len(self._lines_by_run) > _MAX_RUNS:
             self._lines_by_run.popitem(last=False)
 
-    def last(self, run_id: str) -> int:
+    def last_number(self, run_id: str) -> int:
         """Return the number of a run's newest cached line; 0 if there is none."""
         return max(self._lines_by_run.get(run_id, {}), default=0)
 
-    def newest(self, run_id: str) -> list[str]:
+    def messages(self, run_id: str) -> list[str]:
         """Return a run's cached messages, oldest first."""
         message_by_number = self._lines_by_run.get(run_id, {})
         return [message_by_number[number] for number in sorted(message_by_number)]

@@ -20,7 +20,7 @@ CLASS_BY_CODE: dict[str, type[OSProtocolError]] = {
 }
 
 
-def error_of(problem: Any, server_url: str) -> OSProtocolError:
+def error_from_problem(problem: Any, server_url: str) -> OSProtocolError:
     """Return the exception that an error response describes.
 
     Args:
@@ -33,7 +33,9 @@ def error_of(problem: Any, server_url: str) -> OSProtocolError:
     facts = problem.get("facts")
     if error_class is not None:
         try:
-            error = error_class(*_as_given(_known(error_class, facts) if isinstance(facts, list) else []))
+            error = error_class(
+                *_lists_to_tuples(_accepted_facts(error_class, facts) if isinstance(facts, list) else [])
+            )
             # Another release's facts may fit the constructor, and fail only when the message is formatted.
             text = str(error)
         except (TypeError, ValueError, AttributeError, LookupError):
@@ -49,12 +51,12 @@ def error_of(problem: Any, server_url: str) -> OSProtocolError:
     )
 
 
-def _known(error_class: type[OSProtocolError], facts: list[Any]) -> list[Any]:
+def _accepted_facts(error_class: type[OSProtocolError], facts: list[Any]) -> list[Any]:
     """Return as many facts as the constructor takes. A newer server may have appended more."""
     parameter_kinds = [parameter.kind for parameter in signature(error_class.__init__).parameters.values()][1:]
     return facts if Parameter.VAR_POSITIONAL in parameter_kinds else facts[: len(parameter_kinds)]
 
 
-def _as_given(value: Any) -> Any:
+def _lists_to_tuples(value: Any) -> Any:
     """Convert lists back to the tuples that they were before they became JSON, at every depth."""
-    return tuple(_as_given(item) for item in value) if isinstance(value, list) else value
+    return tuple(_lists_to_tuples(item) for item in value) if isinstance(value, list) else value

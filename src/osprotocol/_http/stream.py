@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic_core import from_json
 
 from osprotocol._foundation.tasks import cancel_all, start_task
-from osprotocol._http.calls import Calls
+from osprotocol._http.transport import Transport
 from osprotocol._tracing.error_log import ErrorLog, describe
 from osprotocol.errors import (
     EngineClosedError,
@@ -28,14 +28,14 @@ if TYPE_CHECKING:
     from httpx2 import ServerSentEvent
 
 # The delay before reconnecting, by the number of consecutive failures.
-_PAUSES_S = (0.05, 0.1, 0.2, 0.5, 1.0, 2.0)
+_RECONNECT_DELAYS_S = (0.05, 0.1, 0.2, 0.5, 1.0, 2.0)
 # About how long the connection stays open without a listener. Handles of runs come and go quickly.
 _LINGER_S = 5.0
 _log = logging.getLogger("osprotocol")
 
 
-class Stream:
-    """The server-sent events of a whole server. Call `ensure` whenever a listener is added.
+class EventStream:
+    """The server-sent events of a whole server. Call `ensure_started` whenever a listener is added.
 
     Args:
         calls: the transport to the server.
@@ -52,7 +52,7 @@ class Stream:
 
     def __init__(
         self,
-        calls: Calls,
+        calls: Transport,
         is_wanted: Callable[[], bool],
         on_message: Callable[[str, Any], None],
         on_open: Callable[[], None],
@@ -65,18 +65,18 @@ class Stream:
         self._on_refused = on_refused
         self._task: asyncio.Task[None] | None = None
         self._errors = ErrorLog()
-        self._resumes = False
+        self._can_resume = False
         """Whether the next connection continues from `position`. Otherwise it starts at the server's newest event."""
         self.is_open = False
         self.position = 0
 
-    def ensure(self) -> None:
+    def ensure_started(self) -> None:
         """Start the background task, unless it is running."""
         if self._task is None or self._task.done():
             self._task = start_task(self._listen(), name="osprotocol live stream")
 
     async def close(self) -> None:
-        """Cancel the background task, and wait for it. Call `Calls.stop` first."""
+        """Cancel the background task, and wait for it. Call `Transport.stop` first."""
         await cancel_all(self._task)
 
     async def _listen(self) -> None:
@@ -102,28 +102,28 @@ class Stream:
                 was_open, self.is_open = self.is_open, False
             failures = 0 if was_open else failures + 1
             # Warn once per outage.
-            if failures == len(_PAUSES_S):
+            if failures == len(_RECONNECT_DELAYS_S):
                 _log.warning("no live events, still trying: %s", failure_reason or "the stream ends immediately")
-            await asyncio.sleep(_PAUSES_S[min(failures, len(_PAUSES_S) - 1)])
-        self._resumes = False  # a later listener does not need the events in between
+            await asyncio.sleep(_RECONNECT_DELAYS_S[min(failures, len(_RECONNECT_DELAYS_S) - 1)])
+        self._can_resume = False  # a later listener does not need the events in between
 
     async def _listen_once(self) -> None:
         """Connect once, and deliver messages until the stream ends or nothing listens any more."""
-        if not self._resumes:
+        if not self._can_resume:
             newest_page = await self._calls.get("/events", {"newest": "true", "limit": 1}, should_retry=False)
             self.position = int(newest_page["nextCursor"] or 0)
         headers = {"Last-Event-ID": str(self.position)}
         with self._calls.cancel_scope() as scope:
             async with self._calls.stream("/events", headers) as messages:
-                self.is_open = self._resumes = True
+                self.is_open = self._can_resume = True
                 self._on_open()
-                idle_check = start_task(self._leave_when_unwanted(scope.cancel))
+                idle_check = start_task(self._disconnect_when_idle(scope.cancel))
                 try:
-                    await self._read(messages)
+                    await self._deliver(messages)
                 finally:
                     idle_check.cancel()
 
-    async def _leave_when_unwanted(self, disconnect: Callable[[], None]) -> None:
+    async def _disconnect_when_idle(self, disconnect: Callable[[], None]) -> None:
         """Call `disconnect` once two consecutive checks have found no listener."""
         idle_checks = 0
         while idle_checks < 2:
@@ -131,10 +131,10 @@ class Stream:
             idle_checks = 0 if self._is_wanted() else idle_checks + 1
         disconnect()
 
-    async def _read(self, messages: AsyncIterable[ServerSentEvent]) -> None:
+    async def _deliver(self, messages: AsyncIterable[ServerSentEvent]) -> None:
         async for message in messages:
             if message.event == "reset":
-                self._resumes = False  # the server cannot resume, so skip to its newest event
+                self._can_resume = False  # the server cannot resume, so skip to its newest event
                 return
             if message.id:
                 with contextlib.suppress(ValueError):

@@ -32,12 +32,12 @@ METADATA_KEY = " annex"
 
 Parsing drops the metadata, which is whitespace. No real field begins with a space.
 """
-_UNKNOWN_FIELD = ("extra_forbidden", "unexpected_keyword_argument")
+_UNKNOWN_FIELD_ERRORS = ("extra_forbidden", "unexpected_keyword_argument")
 """The types of pydantic's errors for an unknown field of a model and of a dataclass."""
 
 
 @contextmanager
-def as_promised() -> Iterator[None]:
+def translate_response_errors() -> Iterator[None]:
     """Convert the errors that reading a malformed response causes in this block to `EngineError`.
 
     Raises:
@@ -67,7 +67,7 @@ class ReceivedUpdate(Update):
         self.may_rewind = False
         self._snapshot: RunSnapshot | None = None
         self._requests: list[Request] | None = None
-        with as_promised():
+        with translate_response_errors():
             run_id, event = detail["id"], detail["event"]
             if not isinstance(run_id, str) or type(event) is not int:
                 raise TypeError("id or event")
@@ -80,13 +80,13 @@ class ReceivedUpdate(Update):
 
     def read(self) -> RunSnapshot:
         if self._snapshot is None:
-            with as_promised():
+            with translate_response_errors():
                 self._snapshot = load(RunSnapshot, self._detail)
         return self._snapshot
 
     def requests(self) -> list[Request]:
         if self._requests is None:
-            with as_promised():
+            with translate_response_errors():
                 self._requests = [load_request(request) for request in self._detail.get("requests", ())]
         return self._requests
 
@@ -107,13 +107,13 @@ def load_request(data: dict[str, Any]) -> Request:
 
 def load(model_class: type[W], data: dict[str, Any]) -> W:
     """Return a wire model from its JSON, ignoring at every depth the fields that a newer server has added."""
-    field_names = _names(model_class)
+    field_names = _json_field_names(model_class)
     known_fields = {name: value for name, value in data.items() if name in field_names}
     try:
         return model_class.model_validate(known_fields)
     except ValidationError as error:
         # The models forbid extra fields, because the server reads request bodies with them.
-        unknown_paths = [problem["loc"] for problem in error.errors() if problem["type"] in _UNKNOWN_FIELD]
+        unknown_paths = [problem["loc"] for problem in error.errors() if problem["type"] in _UNKNOWN_FIELD_ERRORS]
         if not unknown_paths:
             raise
     # Remove the nested unknown fields from a copy, because the caller may still use `data`.
@@ -127,6 +127,6 @@ def load(model_class: type[W], data: dict[str, Any]) -> W:
 
 
 @lru_cache(maxsize=64)
-def _names(model_class: type[Wire]) -> frozenset[str]:
+def _json_field_names(model_class: type[Wire]) -> frozenset[str]:
     """Return the JSON names of a model's fields."""
     return frozenset(field.alias or name for name, field in model_class.model_fields.items())

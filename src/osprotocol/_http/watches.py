@@ -4,8 +4,8 @@ An event on the live stream says that a run has changed, but does not have the r
 *refresh*: a task that reads the run from the server, and passes an `Update` to the run's listeners. One read covers all
 the events that arrived before it was sent.
 
-`HttpEngine` starts to watch a run in three steps: it calls `mark`, reads the run, and calls `add`. An event may arrive
-between the read and `add`, so the newest event numbers of unwatched runs are remembered too.
+`HttpEngine` starts to watch a run in three steps: it calls `generation`, reads the run, and calls `add`. An event may
+arrive between the read and `add`, so the newest event numbers of unwatched runs are remembered too.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Any
 
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._http.bodies import run_path
-from osprotocol._http.calls import Calls
+from osprotocol._http.transport import Transport
 from osprotocol._http.updates import ReceivedUpdate, load
 from osprotocol._tracing.error_log import ErrorLog, describe
 from osprotocol.engine import Listener
@@ -31,11 +31,11 @@ from osprotocol.errors import (
 from osprotocol.protocol.events import Event
 
 # The most reads in flight at once.
-_AT_ONCE = 8
+_MAX_CONCURRENT_READS = 8
 # The delay before a failed read is retried.
-_ASK_AGAIN_S = 1.0
+_RETRY_DELAY_S = 1.0
 # The most runs whose newest event number is remembered.
-_REMEMBERED = 1_000
+_MAX_REMEMBERED_RUNS = 1_000
 _log = logging.getLogger("osprotocol")
 
 
@@ -44,20 +44,19 @@ class _Watch:
 
     Attributes:
         listeners: weak references to the methods that receive updates.
-        `told`: the number of the last event that the listeners have seen; 0 after `ask_all`, so that any state is
-        accepted.
-        events: the events that have arrived since then.
-        `asking`: the refresh task; None if there is none.
-        is_stale: whether the run must be read, or read again because it has changed since the last read was sent.
+        `last_event`: the number of the last event that the listeners have seen; 0 after `refresh_all`, so that any
+        state is accepted. events: the events that have arrived since then. `refresh_task`: the refresh task; None if
+        there is none. is_stale: whether the run must be read, or read again because it has changed since the last read
+        was sent.
     """
 
-    __slots__ = ("asking", "events", "is_stale", "listeners", "told")
+    __slots__ = ("events", "is_stale", "last_event", "listeners", "refresh_task")
 
     def __init__(self, last_event: int) -> None:
         self.listeners: list[weakref.WeakMethod[Any]] = []
-        self.told = last_event
+        self.last_event = last_event
         self.events: list[Event] = []
-        self.asking: asyncio.Task[None] | None = None
+        self.refresh_task: asyncio.Task[None] | None = None
         self.is_stale = False
 
 
@@ -69,18 +68,18 @@ class Watches:
         on_add: called whenever a listener is added, to make sure that the live stream is open.
     """
 
-    def __init__(self, calls: Calls, on_add: Callable[[], None]) -> None:
+    def __init__(self, calls: Transport, on_add: Callable[[], None]) -> None:
         self._calls = calls
-        self._on_first = on_add
+        self._on_add = on_add
         self._watch_by_run: dict[str, _Watch] = {}
-        self._newest: dict[str, int] = {}
+        self._newest_event_by_run: dict[str, int] = {}
         """The number of the newest event of each recently active run, watched or not. The least recent run is first."""
-        self._forgotten = 0
-        """Increases whenever `_newest` may have missed an event: on an eviction from it, and after a gap in the
-        stream."""
+        self._generation = 0
+        """Increases whenever `_newest_event_by_run` may have missed an event: on an eviction from it, and after a gap
+        in the stream."""
         self._errors = ErrorLog()
         self._tasks: set[asyncio.Task[None]] = set()
-        self._questions = asyncio.Semaphore(_AT_ONCE)
+        self._read_slots = asyncio.Semaphore(_MAX_CONCURRENT_READS)
 
     def __bool__(self) -> bool:
         return bool(self._watch_by_run)
@@ -88,9 +87,9 @@ class Watches:
     def __contains__(self, run_id: str) -> bool:
         return run_id in self._watch_by_run
 
-    def mark(self) -> int:
+    def generation(self) -> int:
         """Return a number to pass to `add`, by which it detects missed events. Call this before reading the run."""
-        return self._forgotten
+        return self._generation
 
     def add(self, run_id: str, last_event: int, listener: Listener, generation: int) -> Callable[[], None]:
         """Notify a listener of a run's changes from now on, and return a function that unsubscribes it.
@@ -99,10 +98,10 @@ class Watches:
             run_id: the run.
             last_event: the number of the last event that the listener has seen.
             listener: a bound method. It is held weakly, and unsubscribed when its object is collected.
-            generation: what `mark` returned before the run was read.
+            generation: what `generation` returned before the run was read.
         """
         watch = self._watch_by_run.setdefault(run_id, _Watch(last_event))
-        watch.told = min(watch.told, last_event)
+        watch.last_event = min(watch.last_event, last_event)
 
         def unsubscribe(reference: weakref.WeakMethod[Any]) -> None:
             if reference in watch.listeners:
@@ -112,58 +111,58 @@ class Watches:
 
         reference = weakref.WeakMethod(listener, unsubscribe)
         watch.listeners.append(reference)
-        self._on_first()
-        if self._newest.get(run_id, 0) > last_event or generation != self._forgotten:
-            self.ask(run_id)  # the run has changed since it was read, or may have
+        self._on_add()
+        if self._newest_event_by_run.get(run_id, 0) > last_event or generation != self._generation:
+            self.refresh(run_id)  # the run has changed since it was read, or may have
         return lambda: unsubscribe(reference)
 
     def on_event(self, event: dict[str, Any]) -> None:
         """Record an event from the live stream, and refresh its run if that is watched."""
         run_id, number = event["runId"], event["number"]
         # Remove the run first, so that it moves to the end of the dict.
-        self._newest.pop(run_id, None)
-        self._newest[run_id] = number
-        if len(self._newest) > _REMEMBERED:
-            del self._newest[next(iter(self._newest))]
-            self._forgotten += 1
+        self._newest_event_by_run.pop(run_id, None)
+        self._newest_event_by_run[run_id] = number
+        if len(self._newest_event_by_run) > _MAX_REMEMBERED_RUNS:
+            del self._newest_event_by_run[next(iter(self._newest_event_by_run))]
+            self._generation += 1
         watch = self._watch_by_run.get(run_id)
-        if watch is not None and number > watch.told:
+        if watch is not None and number > watch.last_event:
             watch.events.append(load(Event, event))
-            self.ask(run_id)
+            self.refresh(run_id)
 
-    def ask_all(self) -> None:
+    def refresh_all(self) -> None:
         """Refresh every watched run, because the live stream may have missed events."""
-        self._forgotten += 1  # so that `add` also refreshes runs that are being read now
+        self._generation += 1  # so that `add` also refreshes runs that are being read now
         for run_id, watch in self._watch_by_run.items():
-            watch.told = 0  # a failover of the database may have lost events
-            self.ask(run_id)
+            watch.last_event = 0  # a failover of the database may have lost events
+            self.refresh(run_id)
 
-    def ask(self, run_id: str) -> None:
+    def refresh(self, run_id: str) -> None:
         """Mark a watched run as stale, and start its refresh task unless that is running."""
         watch = self._watch_by_run[run_id]
         watch.is_stale = True
-        if watch.asking is None:
-            watch.asking = start_task(self._ask(run_id, watch))
-            self._tasks.add(watch.asking)
-            watch.asking.add_done_callback(self._tasks.discard)
+        if watch.refresh_task is None:
+            watch.refresh_task = start_task(self._refresh_while_stale(run_id, watch))
+            self._tasks.add(watch.refresh_task)
+            watch.refresh_task.add_done_callback(self._tasks.discard)
 
-    async def _ask(self, run_id: str, watch: _Watch) -> None:
+    async def _refresh_while_stale(self, run_id: str, watch: _Watch) -> None:
         """Read a run and notify its listeners, until the run is no longer stale."""
         is_done = True
         try:
             while watch.is_stale:
-                async with self._questions:
+                async with self._read_slots:
                     if self._watch_by_run.get(run_id) is not watch:
                         return  # the run is no longer watched
                     watch.is_stale = False
-                    is_done = await self._ask_once(run_id, watch, should_warn=is_done)
+                    is_done = await self._refresh_once(run_id, watch, should_warn=is_done)
                 if not is_done:
                     watch.is_stale = True
-                    await asyncio.sleep(_ASK_AGAIN_S)
+                    await asyncio.sleep(_RETRY_DELAY_S)
         finally:
-            watch.asking = None
+            watch.refresh_task = None
 
-    async def _ask_once(self, run_id: str, watch: _Watch, *, should_warn: bool) -> bool:
+    async def _refresh_once(self, run_id: str, watch: _Watch, *, should_warn: bool) -> bool:
         """Read a run once, and notify its listeners. Return False if the read must be retried.
 
         `should_warn` is False after a failed read, so that a series of failures is logged once.
@@ -183,31 +182,31 @@ class Watches:
                 _log.warning("cannot read run %s, trying again: %s", run_id, describe(error))
             return False
         else:
-            self.tell(detail)
+            self.notify(detail)
         return True
 
-    def tell(self, detail: dict[str, Any]) -> None:
+    def notify(self, detail: dict[str, Any]) -> None:
         """Pass a run's state to its listeners, unless they have seen a newer one. `detail` is a parsed `RunDetail`."""
         run_id, event_number = detail["id"], detail["event"]
         watch = self._watch_by_run.get(run_id)
-        if watch is None or event_number < watch.told:
+        if watch is None or event_number < watch.last_event:
             return
         included_events = [event for event in watch.events if event.number <= event_number]
         watch.events = watch.events[len(included_events) :]
         update = ReceivedUpdate(detail, included_events)
-        update.may_rewind, watch.told = watch.told == 0, event_number
+        update.may_rewind, watch.last_event = watch.last_event == 0, event_number
         if update.status.is_final:
             self._end(run_id, watch, update)
         else:
-            self._call(watch, update)
+            self._call_listeners(watch, update)
 
     def _end(self, run_id: str, watch: _Watch, last_update: Any) -> None:
         """Stop watching a run, and send its listeners the last update; None if the run was deleted."""
         if self._watch_by_run.get(run_id) is watch:
             del self._watch_by_run[run_id]
-        self._call(watch, last_update)
+        self._call_listeners(watch, last_update)
 
-    def _call(self, watch: _Watch, update: Any) -> None:
+    def _call_listeners(self, watch: _Watch, update: Any) -> None:
         for reference in list(watch.listeners):
             listener = reference()
             if listener is not None:
@@ -217,6 +216,6 @@ class Watches:
     async def close(self) -> None:
         """Send None to all listeners, so that no handle keeps waiting, and cancel the refresh tasks."""
         for watch in self._watch_by_run.values():
-            self._call(watch, None)
+            self._call_listeners(watch, None)
         self._watch_by_run.clear()
         await cancel_all(*self._tasks)

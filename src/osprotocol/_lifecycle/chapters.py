@@ -16,7 +16,7 @@ from osprotocol._lifecycle.commands import CarryOver, ContinueWith, ReuseRequest
 from osprotocol._lifecycle.open_request import request_event_data
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
-from osprotocol._tracing.contexts import after as next_trace_context
+from osprotocol._tracing.contexts import cause_after as next_trace_context
 from osprotocol.errors import RequestNotFoundError
 
 CONTINUED = "run.continued"

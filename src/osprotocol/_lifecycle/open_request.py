@@ -21,7 +21,7 @@ from osprotocol._lifecycle.rules import Rules, encode_rules
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import encode
-from osprotocol.errors import LimitExceededError, _prices
+from osprotocol.errors import LimitExceededError, _consequences
 
 
 def check_open_request_limit(run_id: str, count: int) -> None:
@@ -100,7 +100,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
 
 def _advice_while_cancelling(state: RunState) -> str:
     """Return the sentence that is added to the prompt of a cancelling run, on how to end the run without an answer."""
-    consequence = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
+    consequence = "" if state.saga is None else f" ({_consequences.FORCE_IN_SAGA})"
     return (
         f"The run is cancelling, and its cleanup waits for this; 'osp cancel {state.id} --force' skips it{consequence}."
     )

@@ -273,15 +273,15 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
 def _with_private_facts(request: Request, state: RequestState) -> Request:
     """Return the request with its private attributes set: type metadata, and whether a graph's ``interrupt()`` asks.
 
-    An *annex* is the type metadata of a stored text, which the decoded `payload` and `answer` have lost. The console's
-    form for an edit reads time zones from `_editable_annex`, and `_client/gates.py` restores a gate's result with
-    `_annex`. The `request` that is passed in may be changed too.
+    The decoded `payload` and `answer` have lost the type metadata of their stored text. The console's
+    form for an edit reads time zones from `_editable_type_metadata`, and `_client/gates.py` restores a gate's result
+    with `_gate_type_metadata`. The `request` that is passed in may be changed too.
     """
     if state.kind == "approval" and state.schema is not None:
-        request._editable_annex = metadata_of(payload_of(state))
+        request._editable_type_metadata = metadata_of(payload_of(state))
     for text in (state.payload, state.answer):
         if text and has_metadata(text):
-            request = request._with_annex_of(text)
+            request = request._with_type_metadata_of(text)
     if request.gate:
-        request._annex = metadata_of(state.answer or state.payload)
+        request._gate_type_metadata = metadata_of(state.answer or state.payload)
     return request._as_interrupt() if is_interrupt(state) else request

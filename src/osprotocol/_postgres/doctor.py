@@ -13,7 +13,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Iterator
 
-from osprotocol._foundation.clock import stand_still
+from osprotocol._foundation.clock import blocking_sleep
 from osprotocol._postgres.connections.address import Address, parse_address
 from osprotocol._postgres.connections.connection import CANCEL_ERRORS, Connection, translating_errors
 from osprotocol._postgres.indexes import INDEX_ADVICE, unfinished_indexes
@@ -80,7 +80,7 @@ def find_lasting_lock(url: str, tables: Collection[str] | None) -> str | None:
     with _connected(address) as connection:
         if _find_lock(connection, address, tables) is None:
             return None
-        stand_still(_LOCK_TIMEOUT_S)
+        blocking_sleep(_LOCK_TIMEOUT_S)
         return _find_lock(connection, address, tables)
 
 

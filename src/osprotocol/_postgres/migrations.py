@@ -29,7 +29,7 @@ from typing import NamedTuple
 
 from psycopg import errors, sql
 
-from osprotocol._foundation.clock import monotonic_s, stand_still
+from osprotocol._foundation.clock import blocking_sleep, monotonic_s
 from osprotocol._postgres.connections.address import Address, parse_address
 from osprotocol._postgres.connections.connection import Connection, translating_errors
 from osprotocol._postgres.queries import Queries
@@ -239,7 +239,7 @@ def _lock_tables(connection: Connection, address: Address, tables: list[str], de
         holders = set(connection.execute(_LOCK_HOLDERS, arguments).rows)
         # Sessions that merely queued behind us finish during this pause. Only those that still hold a lock afterward
         # are reported.
-        stand_still(_RETRY_DELAY_S)
+        blocking_sleep(_RETRY_DELAY_S)
         lasting_holders = holders & set(connection.execute(_LOCK_HOLDERS, arguments).rows)
         pids = ", ".join(sorted(pid for pid, _ in lasting_holders))
         cause = f"open transactions on {name} (backend pid {pids})" if pids else f"constant traffic on {name}"

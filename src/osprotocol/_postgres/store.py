@@ -59,7 +59,7 @@ from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, merge_changes
 from osprotocol._store.operations import Operation
 from osprotocol._store.transaction import Change, Transaction
-from osprotocol._tracing.error_log import is_interrupt
+from osprotocol._tracing.error_log import is_from_signal_handler
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TURN_LOCK_PERIOD_S: Final = 1.0
@@ -340,7 +340,7 @@ class PostgresStore(Follower):
             connection.begin(retry_state.timeouts)
         transaction.run_all(current_try.operations)
         error = current_try.operations[0].error if is_alone else None
-        if error is not None and is_interrupt(error):
+        if error is not None and is_from_signal_handler(error):
             # The exception came from the caller's signal handler. It may have closed the connection, and the next try
             # would then overwrite the error.
             raise error

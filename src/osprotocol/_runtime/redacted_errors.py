@@ -23,7 +23,7 @@ from weakref import WeakKeyDictionary
 
 from osprotocol._introspection.tracebacks import TracebackEntry, build_traceback, user_entries_in
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, failed_items_of, text_of
-from osprotocol._text.alerts import Cause
+from osprotocol._text.alerts import FailureCause
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.tagged.class_names import STAND_IN_MARKER
 from osprotocol.errors import RecordedTraceback, StepFailedError, StepTimedOutError
@@ -57,7 +57,7 @@ failed_steps: WeakKeyDictionary[BaseException, FailedStep] = WeakKeyDictionary()
 """The failures of steps, by the `RecordedTraceback` that the workflow receives as the cause of each step's error."""
 
 
-def cause_of(error: BaseException) -> Cause:
+def cause_of(error: BaseException) -> FailureCause:
     """Return why a run failed. If the workflow only let a step's error propagate, describe what the step raised."""
     step, error_type = _step_and_error_type(error)
     # Only the error that an operation raises in the workflow has this attribute. An error that wraps it does not.
@@ -68,7 +68,7 @@ def cause_of(error: BaseException) -> Cause:
     locations = [
         (frame.file, frame.line) for linked in chain_of(copy) for frame in user_entries_in(linked.__traceback__)[-1:]
     ]
-    return Cause(step, error_type, tuple(locations), copy, tuple(failed_items_of(error)))
+    return FailureCause(step, error_type, tuple(locations), copy, tuple(failed_items_of(error)))
 
 
 def _step_and_error_type(error: BaseException) -> tuple[str | None, str]:

@@ -24,7 +24,7 @@ from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._values.redaction import MASK, redact, redact_text
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol._previews import whole_bytes
+from osprotocol.protocol._previews import bytes_to_inline
 from osprotocol.protocol.audit import Decision, DecisionVote
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.protocol.request import Request, Response
@@ -80,17 +80,17 @@ def read_decisions(
     async def each() -> AsyncIterator[Decision]:
         refs = await database.read(find)
         for start in range(0, len(refs), _BATCH_SIZE):
-            for decision in await database.read(partial(_read_all, refs[start : start + _BATCH_SIZE])):
+            for decision in await database.read(partial(_read_decision_batch, refs[start : start + _BATCH_SIZE])):
                 yield decision
 
     return each()
 
 
-def _read_all(refs: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
-    return reader.read_all(partial(_read, reader), refs)
+def _read_decision_batch(refs: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
+    return reader.read_all(partial(_read_decision, reader), refs)
 
 
-def _read(reader: Reader, ref: _RequestRef) -> Decision:
+def _read_decision(reader: Reader, ref: _RequestRef) -> Decision:
     """Return the exported form of one request, with its votes from the audit log."""
     # A request's id is "<run id>-<number>".
     at, run_id = to_datetime(ref.at), ref.request_id.rpartition("-")[0]
@@ -104,7 +104,7 @@ def _read(reader: Reader, ref: _RequestRef) -> Decision:
         return _decision_of_deleted(at, ref.request_id, run_id, [record for record in records if record.at <= at])
     request = wire_request(RequestState._make(requests[0]), run.id, run.workflow)
     # The row has only a preview of a large value. Load the value itself, unless it is too large to include.
-    if whole_bytes(request):
+    if bytes_to_inline(request):
         request = with_whole_value(reader, request)
     # A new run with the idempotency key of a deleted run gets the same ids, so leave out the records of the earlier
     # run.
@@ -124,7 +124,7 @@ def _decision_of_deleted(at: datetime, request_id: str, run_id: str, records: Se
         status=status,
         approved={"approved": True, "rejected": False}.get(status or ""),
         digest=last_detail.get("digest"),
-        votes=tuple(_vote(record, last_detail.get("revision")) for record in records),
+        votes=tuple(_vote_of_record(record, last_detail.get("revision")) for record in records),
     )
 
 
@@ -137,7 +137,7 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
         for value in (original, request.payload, request.answer)
     )
     question = redact_text(request.prompt, fully=True)
-    votes = [_vote(record, request.revision) for record in records] or list(
+    votes = [_vote_of_record(record, request.revision) for record in records] or list(
         map(_vote_without_record, request.responses)
     )
     # The workflow's code never read the answer, so no vote had an effect.
@@ -169,7 +169,7 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
     )
 
 
-def _vote(record: AuditEntry, last_revision: int | None) -> DecisionVote:
+def _vote_of_record(record: AuditEntry, last_revision: int | None) -> DecisionVote:
     """Return the vote in an audit record. An edit discards earlier votes, so only those on `last_revision` count."""
     detail = redact(record.detail, fully=True)
     return DecisionVote(

@@ -49,7 +49,7 @@ class AuditLog:
 
         Survives a crash: the record.
         """
-        actor = Acting(_storable(by), _storable(via))
+        actor = Acting(_sanitize_name(by), _sanitize_name(via))
         await self._database.write(lambda transaction: transaction.audit(action, actor, None, detail))
 
     async def entries(
@@ -77,12 +77,12 @@ class AuditLog:
         by = by if user is None else user.name
 
         def read(reader: Reader) -> list[tuple[Any, ...]]:
-            run_id = None if run is None else _full_id(reader, run)
+            run_id = None if run is None else _full_run_id(reader, run)
             request_id = request
             if request is not None:
                 # A request's id is "<run id>-<number>".
                 request_run, _, number = request.rpartition("-")
-                request_run = _full_id(reader, request_run)
+                request_run = _full_run_id(reader, request_run)
                 request_id, run_id = f"{request_run}-{number}", run_id or request_run
             if run_id is None and workflows is None:
                 return reader.rows_for_display("audit_page", (before_number, by, limit))
@@ -138,13 +138,13 @@ def _rows_of_workflows(
     return reader.rows_for_display(sql, (before, by, *workflows, limit))
 
 
-def _full_id(reader: Reader, run: str) -> str:
+def _full_run_id(reader: Reader, run: str) -> str:
     """Return the full id of the run with a possibly shortened id; the argument itself if there is no such run."""
     with suppress(RunNotFoundError):  # the log also has records of deleted runs
         return find_run(reader, run).id
     return run
 
 
-def _storable(name: str) -> str:
+def _sanitize_name(name: str) -> str:
     """Return an untrusted name, shortened and as valid UTF-8."""
     return name[: limits.NAME_CHARACTERS].encode("utf-8", "replace").decode() or "unknown"

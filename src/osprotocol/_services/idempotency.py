@@ -50,7 +50,7 @@ class IdempotencyKeys:
         Nothing is stored if the key exists with another `digest`. A body that describes a run, or one of its requests
         to people, is deleted with that run.
         """
-        run_id = _run_in(body)
+        run_id = _run_id_in(body)
 
         def store(transaction: Transaction) -> None:
             transaction.execute("forget_replies", transaction.now - REPLY_RETENTION_US)
@@ -59,7 +59,7 @@ class IdempotencyKeys:
         await self._database.write(store)
 
 
-def _run_in(body: str | None) -> str | None:
+def _run_id_in(body: str | None) -> str | None:
     """Return the id of the run that a JSON body describes; None if it describes none.
 
     The JSON of a request to people has ``runId``. That of a run is recognized by having both ``id`` and ``status``.

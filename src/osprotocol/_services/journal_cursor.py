@@ -63,7 +63,7 @@ class JournalCursor:
         self.has_more = False
         # The id of the last event read. It counts only while the stored cursor, the event types and the database server
         # are those in `_valid_for`. After a failover to another server, event ids may be reused.
-        self._position = 0
+        self._last_read_id = 0
         self._valid_for: tuple[int, Container[str], str] | None = None
 
     def read(
@@ -84,7 +84,7 @@ class JournalCursor:
             items_of: returns the items for an event of these types.
             max_items: stop once the batch has this many items.
         """
-        last_read_id = self._position if self._valid_for == (cursor, types, reader.server) else cursor
+        last_read_id = self._last_read_id if self._valid_for == (cursor, types, reader.server) else cursor
         headers, items = _read_page(reader, last_read_id), list[T]()
         self.has_more = len(headers) == _PAGE_EVENTS
         for header in headers:
@@ -96,13 +96,15 @@ class JournalCursor:
                     break
         if items or last_read_id - cursor >= _MAX_UNSTORED_EVENTS:
             reader.require_durable()
-            # `_position` stays behind, so that these events are read again if the batch is never stored.
+            # `_last_read_id` stays behind, so that these events are read again if the batch is never stored.
             return Batch(cursor, last_read_id, items)
-        self._valid_for, self._position = (cursor, types, reader.server), last_read_id
+        self._valid_for, self._last_read_id = (cursor, types, reader.server), last_read_id
         return None
 
 
-def peek(reader: Reader, cursor: int, types: Container[str], query: str = "heads_since") -> tuple[int, int | None]:
+def peek_next_event(
+    reader: Reader, cursor: int, types: Container[str], query: str = "heads_since"
+) -> tuple[int, int | None]:
     """Return how far a cursor can move without passing an event of `types`, and the instant of that event.
 
     The instant is None if there is no such event among the next `_MAX_UNSTORED_EVENTS`. `query` names the query that
@@ -120,11 +122,11 @@ def peek(reader: Reader, cursor: int, types: Container[str], query: str = "heads
 
 
 def oldest_unread_at(reader: Reader, cursor: int, types: Container[str]) -> int | None:
-    """Return the instant of the next event of `types` after a cursor; None if `peek` finds none.
+    """Return the instant of the next event of `types` after a cursor; None if `peek_next_event` finds none.
 
     An event counts even if consumers cannot read it yet, because an open transaction holds it back.
     """
-    return peek(reader, cursor, types, "visible_heads_since")[1]
+    return peek_next_event(reader, cursor, types, "visible_heads_since")[1]
 
 
 def read_event(reader: Reader, header: EventHeader) -> Event | None:

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._foundation.clock import monotonic_s, stand_still
+from osprotocol._foundation.clock import blocking_sleep, monotonic_s
 from osprotocol._foundation.platform import check_sqlite, system
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import (
@@ -243,12 +243,12 @@ def retry_while_busy(operation: Callable[[], object]) -> None:
 
     There, an operation can fail only because another program, such as a virus scanner, has the file open.
     """
-    # The last try, after the loop, lets the error through. `stand_still` is a blocking sleep.
+    # The last try, after the loop, lets the error through. `blocking_sleep` is a blocking sleep.
     for _ in range(_BUSY_FILE_RETRIES if system.FILES_MAY_BE_BUSY else 0):
         with contextlib.suppress(OSError):
             operation()
             return
-        stand_still(_BUSY_FILE_PAUSE_S)
+        blocking_sleep(_BUSY_FILE_PAUSE_S)
     operation()
 
 
@@ -370,7 +370,7 @@ def _enable_wal(connection: apsw.Connection) -> str:
         except apsw.BusyError:
             if monotonic_s() >= deadline:
                 raise
-            stand_still(_RETRY_DELAY_S)
+            blocking_sleep(_RETRY_DELAY_S)
 
 
 def _make_shrinkable(connection: apsw.Connection) -> None:

@@ -38,8 +38,8 @@ from typing import Final
 
 import apsw
 
-from osprotocol._foundation.clock import monotonic_s, stand_still
-from osprotocol._foundation.platform import after_any_fork, at_fork, is_windows, notice_fork
+from osprotocol._foundation.clock import blocking_sleep, monotonic_s
+from osprotocol._foundation.platform import after_any_fork, at_fork, check_for_fork, is_windows
 from osprotocol._sqlite.database import BUSY_TIMEOUT_MS, file_identity, locked_error
 from osprotocol.errors import EngineError
 
@@ -383,7 +383,7 @@ def _poll_for_lock(try_lock: Callable[[], bool], deadline: float) -> bool:
     while not try_lock():
         if monotonic_s() >= deadline:
             return False
-        stand_still(pause_s)  # `time.sleep`
+        blocking_sleep(pause_s)  # `time.sleep`
         pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
     return True
 
@@ -401,7 +401,7 @@ def hold_file(path: Path) -> FileLocks:
     The caller must end its use with `FileLocks.released`.
     """
     # A server such as uWSGI forks without Python's hooks. In such a child, this calls `_forget_after_fork`.
-    notice_fork()
+    check_for_fork()
     with _registry_lock:
         # Close the locks that had to outlast their stores because the program still had a connection of its own.
         for identity in [identity for identity, locks in _locks_by_file.items() if locks.is_unused]:

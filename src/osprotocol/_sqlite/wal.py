@@ -15,7 +15,7 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._foundation.clock import stand_still
+from osprotocol._foundation.clock import blocking_sleep
 from osprotocol._sqlite.database import close_quietly, closed_on_error, open_connection, translate_errors
 from osprotocol._sqlite.locks import FileLocks, hold_file
 
@@ -51,7 +51,7 @@ def _measure(path: Path, at_least: int) -> int:
             for try_number in range(_MAX_TRIES):
                 if try_number:
                     # This is `time.sleep`.
-                    stand_still(_RETRY_DELAY_S)
+                    blocking_sleep(_RETRY_DELAY_S)
                 _checkpoint(connection, locks)
                 # NOOP only reports the progress of checkpoints.
                 [(_, log_pages, copied_pages)] = connection.execute("PRAGMA wal_checkpoint(NOOP)")

@@ -6,7 +6,7 @@ connections. So each store creates a guard, and checks it before it touches a co
 
 from __future__ import annotations
 
-from osprotocol._foundation.platform import after_any_fork, notice_fork
+from osprotocol._foundation.platform import after_any_fork, check_for_fork
 from osprotocol.errors import ForkedProcessError
 
 _forks = 0
@@ -28,7 +28,7 @@ class ForkGuard:
 
     def __init__(self) -> None:
         # A fork from C code skips Python's hooks, so count any such fork first.
-        notice_fork()
+        check_for_fork()
         self._forks = _forks
 
     @property

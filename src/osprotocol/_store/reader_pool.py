@@ -20,7 +20,7 @@ from typing import Any, NamedTuple, TypeVar
 from osprotocol._store.interface import Reader, Store
 from osprotocol._store.reader import Need
 from osprotocol._store.thread import DatabaseThread
-from osprotocol._tracing.error_log import ErrorLog, is_refusal
+from osprotocol._tracing.error_log import ErrorLog, is_rejection
 from osprotocol.errors import EngineClosedError, OSProtocolError
 
 T = TypeVar("T")
@@ -114,7 +114,7 @@ class ReaderPool:
         """
 
         def failed(error: BaseException) -> None:
-            if not is_refusal(error):
+            if not is_rejection(error):
                 self._errors.report("cannot read the database", error)
             on_result(None, error)
 

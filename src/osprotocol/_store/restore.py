@@ -30,7 +30,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
-from osprotocol.errors import _prices
+from osprotocol.errors import _consequences
 
 BACKUP_SETTING = "backup"
 """The name of the setting that marks a database as a backup, until its unfinished runs have been held."""
@@ -209,10 +209,12 @@ def _hold(transaction: Transaction, key: int, marker: BackupMarker, risk: str) -
     source, at = marker["of"], to_iso(marker["at"])
     prompt = (
         f"This database is a backup of {source}, made {at}. {risk}. "
-        f"Answer 'retry' to continue the run ({_prices.CONTINUE}), or cancel it."
+        f"Answer 'retry' to continue the run ({_consequences.CONTINUE}), or cancel it."
     )
     if transaction.state(key).saga is not None:
-        prompt += f" A cancel runs the undos of its saga, even if the original has finished; {_prices.FORCE_IN_SAGA}."
+        prompt += (
+            f" A cancel runs the undos of its saga, even if the original has finished; {_consequences.FORCE_IN_SAGA}."
+        )
     payload = encode({"reason": RESTORED, "backupOf": source, "backupAt": at})
     # A request without an epoch and a position comes from outside the run's code.
     request = c.OpenRequest(

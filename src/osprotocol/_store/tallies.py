@@ -4,7 +4,7 @@ Incidents are normally found by querying the tables. That misses failed runs tha
 callbacks, and incoming webhooks that were rejected or skipped. Each of those is added to a *tally* instead. All tallies
 together are one row of the table ``settings``, which has only names and ids, and no data of a run.
 
-The code that sees a failure calls `add_tallies`, and `_services/incidents/survey.py` calls `read_tallies`.
+The code that sees a failure calls `add_tallies`, and `_services/incidents/health_snapshot.py` calls `read_tallies`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from osprotocol._store.directory import Query
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or, encode
-from osprotocol.errors._wording import step_error_type
+from osprotocol.errors._wording import parse_step_error_type
 from osprotocol.protocol.run import RunStatus
 
 TallyKind = Literal["failed", "expired", "timed-out", "cleanup", "callback", "refused", "skipped"]
@@ -108,5 +108,5 @@ def count_deleted(transaction: Transaction, runs: Iterable[RunState]) -> None:
 def _error_type(run: RunState) -> str:
     """Return the name of the exception that failed a run. For a failed step, that is the step's own exception."""
     reason = failure_reason_of(run.id, run.workflow, run.error)
-    step_type = step_error_type(reason.message) if reason.type == "StepFailedError" else None
+    step_type = parse_step_error_type(reason.message) if reason.type == "StepFailedError" else None
     return step_type or reason.type

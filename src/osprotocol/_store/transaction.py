@@ -69,7 +69,7 @@ from osprotocol._store.rows import (
     run_of_row,
 )
 from osprotocol._store.skipped_undos import describe_skipped_undos
-from osprotocol._tracing.error_log import is_refusal
+from osprotocol._tracing.error_log import is_rejection
 from osprotocol._values.attachments import PayloadWithFiles
 from osprotocol._values.json import encode
 from osprotocol._values.large import has_large_value
@@ -692,7 +692,7 @@ class Transaction(ABC):
         if self.fails_whole_batch(error):
             raise error
         self.drop_staged()
-        if not is_refusal(error):
+        if not is_rejection(error):
             self.item_errors.append((problem, error))
 
     # --------------------------------------------------------------- committing

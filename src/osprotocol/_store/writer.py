@@ -24,7 +24,7 @@ from osprotocol._store.interface import CommitBatch, Store
 from osprotocol._store.operations import FunctionOperation, Grouped, Operation
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import Transaction
-from osprotocol._tracing.error_log import ErrorLog, is_refusal
+from osprotocol._tracing.error_log import ErrorLog, is_rejection
 from osprotocol.errors import EngineClosedError, WrongLoopError
 
 T = TypeVar("T")
@@ -296,7 +296,7 @@ class Writer:
             if (
                 operation.error is not None
                 and not isinstance(operation, _AwaitedOperation)
-                and not is_refusal(operation.error)
+                and not is_rejection(operation.error)
             ):
                 self.errors.report("cannot store a change", operation.error)
             try:

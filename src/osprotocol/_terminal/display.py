@@ -1,8 +1,8 @@
 """The progress display of `osp run` and of scripts, and the functions that format progress as text.
 
-There are three displays: `Bar` is a live bar for terminals, `Lines` prints a line for each change, and their base class
-`Display` shows nothing. `cli/interactive/follow.py` and `script_output.py` drive them. A caller enters `opened`, calls
-`show` and `log` as the run changes, and calls `hide` before it prompts the user.
+There are three displays: `BarDisplay` is a live bar for terminals, `LineDisplay` prints a line for each change, and
+their base class `Display` shows nothing. `cli/interactive/follow.py` and `script_output.py` drive them. A caller enters
+`opened`, calls `show` and `log` as the run changes, and calls `hide` before it prompts the user.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from typing import TYPE_CHECKING
 from osprotocol._foundation import debugger
 from osprotocol._terminal.status_line import StatusLine
 from osprotocol._terminal.text import clean, duration, for_terminal, is_terminal, say, so_far
-from osprotocol._text.status import awaited, limit_waits, state_text
+from osprotocol._text.status import describe_wait, limit_waits, state_text
 from osprotocol.protocol.events import LogLine, StepRecord
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words
 
 if TYPE_CHECKING:
     from rich.progress import Progress
 
-_STEPS_SHOWN = 2
-_REDRAW_S = 0.1
+_MAX_STEPS_SHOWN = 2
+_REDRAW_INTERVAL_S = 0.1
 _FRAME = re.compile(r'File ".*", line \d+')
 """Matches the file and line of a frame in a traceback."""
 
@@ -49,7 +49,7 @@ class Display:
         """Clear the display for other output, until the next `show`."""
 
 
-class Lines(Display):
+class LineDisplay(Display):
     """Shows changes of status and progress as lines on standard error."""
 
     def __init__(self) -> None:
@@ -62,7 +62,7 @@ class Lines(Display):
         for step in running:
             text_by_key[step.key] = f"[{clean(step.name)}]{progress_text(step.progress) or ' running'}"
         for wait in limit_waits(run):
-            text_by_key[f"limit {wait.limit}"] = f"waits for {clean(awaited(wait))}"
+            text_by_key[f"limit {wait.limit}"] = f"waits for {clean(describe_wait(wait))}"
         for key, text in text_by_key.items():
             if self._last_text_by_key.get(key) != text:
                 say(f"{run.id} {text}")
@@ -73,7 +73,7 @@ class Lines(Display):
         say(log_text(line))
 
 
-class Bar(Display):
+class BarDisplay(Display):
     """Shows a progress bar on standard error, below all other output. The bar disappears at a debugger's prompt.
 
     Rich only renders the bar to a string. `StatusLine` draws that string, and keeps it out of the way of the program's
@@ -83,7 +83,7 @@ class Bar(Display):
     def __init__(self) -> None:
         self._progress = _new_progress()
         self._task = self._progress.add_task("", total=None, count="")
-        self._line = StatusLine()
+        self._status_line = StatusLine()
         self._lock = threading.Lock()
         """Guards `_is_shown` and drawing, which the event loop and the animation thread share."""
         self._is_shown = False
@@ -98,7 +98,7 @@ class Bar(Display):
         thread = threading.Thread(target=self._animate, args=(closed,), name="osprotocol-bar", daemon=True)
         debugger.keep_running(thread)
         thread.start()
-        with self._line.opened():
+        with self._status_line.opened():
             try:
                 yield
             finally:
@@ -106,20 +106,20 @@ class Bar(Display):
                 self.hide()
 
     def _animate(self, closed: threading.Event) -> None:
-        while not closed.wait(_REDRAW_S):
+        while not closed.wait(_REDRAW_INTERVAL_S):
             with self._lock:
                 if self._is_shown:
                     self._draw()
 
     def _draw(self) -> None:
         if debugger.is_stopped():
-            self._line.set("")
+            self._status_line.set("")
             return
         console = self._progress.console
         with console.capture() as captured:
             # A character in the last column would make some terminals begin another line.
             console.print(self._progress.get_renderable(), width=max(1, console.width - 1))
-        self._line.set(captured.get().partition("\n")[0])
+        self._status_line.set(captured.get().partition("\n")[0])
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
         """Update the bar, unless the run has ended."""
@@ -136,7 +136,7 @@ class Bar(Display):
         with self._lock:
             is_reappearing, self._is_shown = not self._is_shown, True
             # The bar is hidden during our own prompts. When it reappears, the user's Enter has ended the prompt's line.
-            self._line.reclaim(is_line_ended=is_reappearing and self._was_hidden)
+            self._status_line.reclaim(is_line_ended=is_reappearing and self._was_hidden)
             if is_reappearing:
                 self._draw()
 
@@ -155,7 +155,7 @@ class Bar(Display):
         with self._lock:
             self._is_shown = False
             self._was_hidden = True
-            self._line.set("")
+            self._status_line.set("")
 
 
 def can_show_bar() -> bool:
@@ -193,15 +193,15 @@ def running_text(running: Sequence[StepRecord]) -> str:
     """Return the bar's text about the running steps, with their progress and elapsed time."""
     texts = [
         f" · {clean(step.name)}{progress_text(step.progress)[:40]} {duration(so_far(step.started_at))}"
-        for step in running[:_STEPS_SHOWN]
+        for step in running[:_MAX_STEPS_SHOWN]
         if step.started_at is not None
     ]
-    return "".join(texts) + (f" · {len(running) - _STEPS_SHOWN} more" if len(running) > _STEPS_SHOWN else "")
+    return "".join(texts) + (f" · {len(running) - _MAX_STEPS_SHOWN} more" if len(running) > _MAX_STEPS_SHOWN else "")
 
 
 def limits_text(run: RunSnapshot) -> str:
     """Return the bar's text about the limits that steps are waiting for."""
-    return "".join(f" · waits for {clean(awaited(wait))}" for wait in limit_waits(run)[:_STEPS_SHOWN])
+    return "".join(f" · waits for {clean(describe_wait(wait))}" for wait in limit_waits(run)[:_MAX_STEPS_SHOWN])
 
 
 def count_text(progress: ExecutionProgress) -> str:
@@ -209,7 +209,7 @@ def count_text(progress: ExecutionProgress) -> str:
     return f"{progress.current}/{progress.total}" if progress.total else (str(progress.current or ""))
 
 
-def own_title(run: RunSnapshot) -> str:
+def custom_title(run: RunSnapshot) -> str:
     """Return the run's title; empty if it only repeats the workflow's name."""
     return "" if run.title == in_words(run.workflow) else run.title
 

@@ -14,15 +14,15 @@ from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._terminal.text import clean, duration, instant, short, so_far
-from osprotocol.errors import _prices
+from osprotocol.errors import _consequences
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
-_PROMPT_CHARACTERS = 300
+_MAX_PROMPT_CHARACTERS = 300
 
 
-def had_ended(run: RunSnapshot, started_at: datetime) -> bool:
+def had_already_ended(run: RunSnapshot, started_at: datetime) -> bool:
     """Return whether the run had already ended at `started_at`, when the caller tried to start it.
 
     That happens when an idempotency key matches an old run, so that nothing is executed.
@@ -71,7 +71,7 @@ class Hints:
 
     def open_request(self, request: Request, *, gap: str = "  ") -> str:
         """Return a hint with the prompt of an open request and the command that answers it. `gap` is as in `answer`."""
-        question = short(" ".join(request.prompt.split()), _PROMPT_CHARACTERS)
+        question = short(" ".join(request.prompt.split()), _MAX_PROMPT_CHARACTERS)
         answer = self.answer(request, gap=gap)
         return f"run {request.run_id} is waiting for {request.kind} {question!r}; answer with: {answer}"
 
@@ -121,11 +121,11 @@ class Hints:
     def _retry(self, run: RunSnapshot, saga_clause: str = "") -> str:
         """Return the command that retries a failed or cancelled run, and a line on what the retry repeats."""
         command = self.command(f"retry {run.id} --run {system.quote(self.target)}")
-        return f"retry it with: {command}\n  ({saga_clause or _prices.RETRY})"
+        return f"retry it with: {command}\n  ({saga_clause or _consequences.RETRY})"
 
     def ended_earlier(self, run: RunSnapshot) -> str:
         """Return a hint that an idempotency key matched an ended run, with how to retry or start afresh."""
-        assert run.ended_at is not None, "only for a run that `had_ended`"
+        assert run.ended_at is not None, "only for a run that `had_already_ended`"
         when = f"{duration(so_far(run.ended_at))} ago, at {instant(run.ended_at)}"
         lines = [
             f"nothing was executed: key {clean(run.idempotency_key)!r} belongs to run {run.id}, "
@@ -133,5 +133,5 @@ class Hints:
         ]
         if run.status is not RunStatus.COMPLETED:
             lines.append(self._retry(run))
-        lines.append(f"to start afresh, use another key ({_prices.ANOTHER_KEY})")
+        lines.append(f"to start afresh, use another key ({_consequences.ANOTHER_KEY})")
         return "\n  ".join(lines)

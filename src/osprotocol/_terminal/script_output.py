@@ -24,8 +24,8 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.platform import system
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._foundation.urls import address_in_environment, is_server
-from osprotocol._terminal.display import Bar, Display, can_show_bar
-from osprotocol._terminal.hints import Hints, had_ended
+from osprotocol._terminal.display import BarDisplay, Display, can_show_bar
+from osprotocol._terminal.hints import Hints, had_already_ended
 from osprotocol._terminal.repeated_sagas import saga_clause
 from osprotocol._terminal.running_steps import RunningSteps
 from osprotocol._terminal.text import clean, is_terminal, real_now, say
@@ -38,7 +38,7 @@ from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 from osprotocol.workflow import Workflow, running
 
 _REFRESH_INTERVAL_S = 0.2
-_WAITS_AT_ONCE = 10
+_MAX_WAITS_PER_REFRESH = 10
 """The most new waits that one refresh prints. The rest are only counted, because a fan-out may open thousands."""
 
 
@@ -51,10 +51,10 @@ class ScriptOutput:
         # Calls from other threads or from inside a run would compete for the bar's line. `running` is None outside a
         # run's code.
         owns_terminal = threading.current_thread() is threading.main_thread() and running.get() is None
-        self._display = Bar() if owns_terminal and can_show_bar() else Display()
-        self._running = RunningSteps()
+        self._display = BarDisplay() if owns_terminal and can_show_bar() else Display()
+        self._running_steps = RunningSteps()
         self._announced: set[tuple[object, ...]] = set()
-        """The `_identity` of each current wait that has been reported, and ``(run.stuck,)`` for a paused queue or
+        """The `_wait_identity` of each current wait that has been reported, and ``(run.stuck,)`` for a paused queue or
         workflow."""
 
     def opened(self) -> AbstractContextManager[None]:
@@ -65,7 +65,7 @@ class ScriptOutput:
     async def following(self, client: Client, execution: Execution[Any]) -> AsyncIterator[None]:
         """Show a run while the block awaits its result. After a failure or Ctrl-C, tell the user what to do next."""
         hints = _hints_for(client, self._workflow)
-        had_ended_before = execution.status.is_final and had_ended(execution.snapshot, self._began_at)
+        had_ended_before = execution.status.is_final and had_already_ended(execution.snapshot, self._began_at)
         # The idempotency key matched an old run. If that run completed, only a terminal gets the notice.
         if had_ended_before and (execution.status is not RunStatus.COMPLETED or is_terminal(sys.stderr)):
             _say(hints.ended_earlier(execution.snapshot))
@@ -80,14 +80,14 @@ class ScriptOutput:
         except asyncio.CancelledError:  # asyncio's reaction to Ctrl-C
             with suppress(OSProtocolError):  # the interrupt matters more than a database that is gone
                 if not execution.status.is_final:
-                    _say(_interruption(execution.snapshot, hints))
+                    _say(_interruption_message(execution.snapshot, hints))
             raise
 
     @asynccontextmanager
     async def _watching(self, client: Client, execution: Execution[Any], hints: Hints) -> AsyncIterator[None]:
         """Run the background tasks that update the output for the duration of the block."""
         tasks = [start_task(self._refresh_on_changes(client, execution, hints))]
-        if isinstance(self._display, Bar):
+        if isinstance(self._display, BarDisplay):
             tasks.append(start_task(self._track_running_steps(execution)))
         try:
             yield
@@ -98,7 +98,7 @@ class ScriptOutput:
     async def _track_running_steps(self, execution: Execution[Any]) -> None:
         with suppress(OSProtocolError):  # whoever awaits the result gets the same error
             async for event in execution.events(after=execution.snapshot.event):
-                self._running.apply(event)
+                self._running_steps.apply(event)
 
     async def _refresh_on_changes(self, client: Client, execution: Execution[Any], hints: Hints) -> None:
         """Refresh the output after the run changes, at most a few times a second, until cancelled."""
@@ -113,19 +113,19 @@ class ScriptOutput:
                     await self._announce_waits(client, run, hints)
                 except OSProtocolError:
                     continue  # The database is unavailable. Retry without waiting for an update, or a wait is missed.
-                self._display.show(run, self._running.steps)
+                self._display.show(run, self._running_steps.steps)
                 await updates.get()
 
     async def _announce_waits(self, client: Client, run: RunSnapshot, hints: Hints) -> None:
         """Print each wait for a person that has begun since the last call."""
         # The kind "place" is a wait for a slot of a limit, which ends without anyone's help.
         waits = [wait for wait in run.waiting_on if wait.kind != "place"]
-        new_waits = [wait for wait in waits if _identity(wait) not in self._announced]
-        texts = [await _describe(client, run, wait, hints) for wait in new_waits[:_WAITS_AT_ONCE]]
-        if omitted_count := len(new_waits[_WAITS_AT_ONCE:]):
+        new_waits = [wait for wait in waits if _wait_identity(wait) not in self._announced]
+        texts = [await _describe_wait(client, run, wait, hints) for wait in new_waits[:_MAX_WAITS_PER_REFRESH]]
+        if omitted_count := len(new_waits[_MAX_WAITS_PER_REFRESH:]):
             advice = f"see the requests with: {hints.command('inbox')}  (all waits: show {run.id})"
             texts.append(f"run {run.id} has {omitted_count:,} more waits; {advice}")
-        current_identities = set(map(_identity, waits))
+        current_identities = set(map(_wait_identity, waits))
         if is_pause(run.stuck):
             current_identities.add((run.stuck,))
             if (run.stuck,) not in self._announced:
@@ -135,12 +135,12 @@ class ScriptOutput:
             _say(text)
 
 
-def _identity(wait: Waiting) -> tuple[object, ...]:
+def _wait_identity(wait: Waiting) -> tuple[object, ...]:
     """Return a key that identifies the same wait across snapshots."""
     return wait.kind, wait.run_id, wait.request_id, wait.since
 
 
-async def _describe(client: Client, run: RunSnapshot, wait: Waiting, hints: Hints) -> str | None:
+async def _describe_wait(client: Client, run: RunSnapshot, wait: Waiting, hints: Hints) -> str | None:
     """Return what a run waits for, with the command that ends the wait; None if there is nothing to print."""
     if wait.kind == "paused":
         return hints.pause(run, wait)
@@ -161,7 +161,7 @@ async def _describe(client: Client, run: RunSnapshot, wait: Waiting, hints: Hint
     return f"{text}\n  first see its details with: {hints.command(f'show {request.id}')}"
 
 
-def _interruption(run: RunSnapshot, hints: Hints) -> str:
+def _interruption_message(run: RunSnapshot, hints: Hints) -> str:
     """Return the message after Ctrl-C, which says how to continue the unfinished run."""
     has_key = run.idempotency_key is not None
     text = f"\nrun {run.id} is {run.status.value}; it {hints.continuation(run, repeat='script' if has_key else None)}"

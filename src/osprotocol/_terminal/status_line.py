@@ -39,7 +39,7 @@ class StatusLine:
 
     def __init__(self) -> None:
         self._terminal = sys.stderr
-        self._write = sys.stderr.write
+        self._original_write = sys.stderr.write
         """The original ``write`` of standard error, from before `opened` wraps it."""
         self._never_echoes = system.hides_typed_line(_STDERR)
         """Whether echo was already off at the start. If so, echo being off does not indicate a password prompt."""
@@ -47,7 +47,7 @@ class StatusLine:
         self._lock = threading.RLock()
         self._text = ""
         self._is_drawn = False
-        self._has_open_line = False
+        self._has_partial_line = False
         """Whether the program's last write did not end with a newline. Drawing would then erase that text."""
         self._borrowers: set[object] = set()
         """The code that has called ``fileno``, as values of `running`: a step, other code of a run, or None outside a
@@ -63,8 +63,10 @@ class StatusLine:
         with ExitStack() as stack:
             for stream in {sys.stdout, sys.stderr}:
                 if is_terminal(stream) and hasattr(stream, "__dict__"):
-                    stack.enter_context(_overridden(stream, "write", partial(self._pass_on, stream, stream.write)))
-                    stack.enter_context(_overridden(stream, "fileno", partial(self._lend, stream.fileno)))
+                    stack.enter_context(
+                        _overridden(stream, "write", partial(self._intercept_write, stream, stream.write))
+                    )
+                    stack.enter_context(_overridden(stream, "fileno", partial(self._intercept_fileno, stream.fileno)))
             stack.callback(self.set, "")
             yield
 
@@ -88,34 +90,34 @@ class StatusLine:
         with self._lock:
             self._borrowers = set(filter(_is_running_step, self._borrowers))
             if is_line_ended:
-                self._has_open_line = False
+                self._has_partial_line = False
 
-    def _pass_on(self, stream: TextIO, write: Callable[[str], int], text: str) -> int:
+    def _intercept_write(self, stream: TextIO, write: Callable[[str], int], text: str) -> int:
         """Wrap ``stream.write``: erase the line, write the text, and redraw if the text ends with a newline."""
         is_forked = os.getpid() != self._pid  # A fork may have copied the lock while another thread held it.
         if is_forked or not text or not isinstance(text, str):
             return write(text)
-        if debugger.is_caller():  # the line is set again when the debugger has continued
+        if debugger.is_called_from_prompt():  # the line is set again when the debugger has continued
             self.set("")
             return write(text)
         with self._lock:
             self._erase()
             count = write(text)
-            self._has_open_line = not text.endswith("\n")
-            if self._text and not self._has_open_line:
+            self._has_partial_line = not text.endswith("\n")
+            if self._text and not self._has_partial_line:
                 stream.flush()
                 self._draw()
         return count
 
-    def _lend(self, fileno: Callable[[], int]) -> int:
+    def _intercept_fileno(self, fileno: Callable[[], int]) -> int:
         """Wrap ``stream.fileno``: hide the line, and record the calling code as a borrower of the terminal."""
-        if os.getpid() == self._pid and not debugger.is_caller():
+        if os.getpid() == self._pid and not debugger.is_called_from_prompt():
             with self._lock:
                 self._erase()
                 self._borrowers.add(running.get())
         return fileno()
 
-    def _is_lent(self) -> bool:
+    def _has_borrowers(self) -> bool:
         """Forget the borrowing steps that have ended, and return whether any borrower remains."""
         self._borrowers = {borrower for borrower in self._borrowers if not _is_ended_step(borrower)}
         return bool(self._borrowers)
@@ -126,7 +128,7 @@ class StatusLine:
         is_prompting = not self._never_echoes and system.hides_typed_line(_STDERR)
         if is_prompting or system.is_background_job(_STDERR):
             self._is_drawn = False  # erasing the line would now erase the other program's prompt
-        elif not self._has_open_line and not self._is_lent():
+        elif not self._has_partial_line and not self._has_borrowers():
             self._send(_ERASE + self._text)
             self._is_drawn = True
 
@@ -137,7 +139,7 @@ class StatusLine:
 
     def _send(self, text: str) -> None:
         with suppress(OSError, ValueError):  # the terminal is gone, or the stream is closed
-            self._write(text)
+            self._original_write(text)
             self._terminal.flush()
 
 

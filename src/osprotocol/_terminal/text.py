@@ -19,7 +19,7 @@ from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._text.format import duration_parts
 from osprotocol._values.redaction import MASK
 
-_SHORT = 60
+_DEFAULT_MAX_CHARACTERS = 60
 _URL_PASSWORD = re.compile(r"""(://[^\s/:?#"<>]{0,200}:)(?!(?:PASSWORD|\*+)@)[^\s/?"<>]+(?=@)""")
 """Matches ``://user:password`` before an ``@``. It skips asterisks and ``PASSWORD``, the placeholder in our own
 advice."""
@@ -53,7 +53,7 @@ def clean(text: object, *, lines: bool = False) -> str:
     return escape_invisible(text, lines=lines)
 
 
-def short(text: object, characters: int = _SHORT) -> str:
+def short(text: object, characters: int = _DEFAULT_MAX_CHARACTERS) -> str:
     """Return the first line of a text, made safe for a terminal and truncated to `characters` with an ellipsis."""
     line = for_terminal(clean(str(text).strip().split("\n", 1)[0]))
     return line if len(line) <= characters else line[: characters - 1] + "…"

@@ -24,10 +24,10 @@ from osprotocol.errors._wording import without_run_suffix
 _LOGGED_INDIVIDUALLY = 3
 _GRACE_S = 0.1
 """Failure alerts wait this long, so that a caller who awaits the run has received its error by then."""
-_PAUSE_S = 2.0
-"""The first interval between the summaries of a series. It doubles up to `_MAX_PAUSE_S`."""
-_MAX_PAUSE_S = 60.0
-_STACK_EVERY_S = 600.0
+_FIRST_INTERVAL_S = 2.0
+"""The first interval between the summaries of a series. It doubles up to `_MAX_INTERVAL_S`."""
+_MAX_INTERVAL_S = 60.0
+_TRACEBACK_INTERVAL_S = 600.0
 """How often, at most, the traceback of the same failure is logged."""
 _MAX_REMEMBERED = 10_000
 _MAX_CHARACTERS = 300
@@ -36,13 +36,13 @@ _MAX_ADVICE_CHARACTERS = 4_000
 
 _log = logging.getLogger("osprotocol")
 
-_Kind: TypeAlias = tuple[Hashable, ...]
+_GroupKey: TypeAlias = tuple[Hashable, ...]
 """A group key: the values that all alerts of a series have in common."""
-_Line: TypeAlias = tuple[Any, ...]
+_LogMessage: TypeAlias = tuple[Any, ...]
 """A template and its arguments. Error trackers group records by their templates."""
 
 
-class Cause(NamedTuple):
+class FailureCause(NamedTuple):
     """Why a run failed. Failures that differ in one of the first three fields belong to different series.
 
     Attributes:
@@ -66,20 +66,20 @@ class _Series:
 
     Attributes:
         level: the log level.
-        `about`: the log record attributes that all these alerts share.
+        `attributes`: the log record attributes that all these alerts share.
         summary: the template and arguments of the summary, without its first argument, the count.
-        `written`: how many alerts were logged individually.
+        `logged`: how many alerts were logged individually.
         suppressed: how many alerts were only counted since the last summary.
-        `pause_s`: the delay before the next summary.
+        `interval_s`: the delay before the next summary.
         timer: logs the next summary, or ends the series.
     """
 
     level: int
-    about: dict[str, Any]
-    summary: _Line
-    written: int = 0
+    attributes: dict[str, Any]
+    summary: _LogMessage
+    logged: int = 0
     suppressed: int = 0
-    pause_s: float = _PAUSE_S
+    interval_s: float = _FIRST_INTERVAL_S
     timer: asyncio.TimerHandle | None = None
 
 
@@ -100,13 +100,13 @@ class Alerts:
         self.is_silent = False
         self.on_pending: Callable[[], None] | None = None
         self.on_wait: Callable[[Any, asyncio.Future[None]], None] | None = None
-        self._series: dict[_Kind, _Series] = {}
-        self._stack_logged_at: dict[_Kind, float] = {}
-        self._logged: dict[str, None] = {}
+        self._series_by_key: dict[_GroupKey, _Series] = {}
+        self._stack_logged_at: dict[_GroupKey, float] = {}
+        self._logged_once: dict[str, None] = {}
         """The keys of the alerts that are logged only once. Like `_awaited`, it is a dict used as an ordered set."""
         self._awaited: dict[str, None] = {}
         """The ids of the runs whose result a caller in this process awaits."""
-        self._failures: list[tuple[str, str, str, str, Cause]] = []
+        self._failures: list[tuple[str, str, str, str, FailureCause]] = []
         """The arguments of the `failed` calls that are waiting for `_GRACE_S` to pass."""
 
     def await_result(self, run_id: str) -> None:
@@ -118,7 +118,7 @@ class Alerts:
         """Record that the run's result is no longer awaited."""
         self._awaited.pop(run_id, None)
 
-    def failed(self, run_id: str, workflow: str, error_type: str, message: str, cause: Cause) -> None:
+    def failed(self, run_id: str, workflow: str, error_type: str, message: str, cause: FailureCause) -> None:
         """Log that a run ended `failed`: at INFO if this process awaits its result, otherwise at ERROR."""
         if not self._failures:
             asyncio.get_running_loop().call_later(_GRACE_S, self._log_failures)
@@ -129,12 +129,13 @@ class Alerts:
         for failure in failures:
             self._log_failure(*failure)
 
-    def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str, cause: Cause) -> None:
+    def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str, cause: FailureCause) -> None:
         level = logging.INFO if run_id in self._awaited else logging.ERROR
         reason = with_items(_one_line(without_run_suffix(f"{error_type}: {message}", run_id)), cause.items)
         group_key = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
         needs_traceback = (
-            group_key not in self._stack_logged_at or monotonic_s() - self._stack_logged_at[group_key] > _STACK_EVERY_S
+            group_key not in self._stack_logged_at
+            or monotonic_s() - self._stack_logged_at[group_key] > _TRACEBACK_INTERVAL_S
         )
         if needs_traceback:
             self._stack_logged_at[group_key] = monotonic_s()
@@ -194,10 +195,10 @@ class Alerts:
 
     def needs_attention(self, run_id: str, request_id: str, prompt: str, workflow: str | None = None) -> None:
         """Log, once per request, that a run has stopped until a person decides how it continues."""
-        if request_id in self._logged:
+        if request_id in self._logged_once:
             return
-        self._logged[request_id] = None
-        _evict_oldest(self._logged)
+        self._logged_once[request_id] = None
+        _evict_oldest(self._logged_once)
         self._log_or_count(
             ("attention",),
             logging.WARNING,
@@ -218,10 +219,10 @@ class Alerts:
 
     def weak_request(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
         """Log, once per workflow and kind, that a request has an ineffective safeguard or too few approvers."""
-        if self.is_silent or f"{workflow} {kind}" in self._logged:
+        if self.is_silent or f"{workflow} {kind}" in self._logged_once:
             return
-        self._logged[f"{workflow} {kind}"] = None
-        _evict_oldest(self._logged)
+        self._logged_once[f"{workflow} {kind}"] = None
+        _evict_oldest(self._logged_once)
         _alert(
             logging.WARNING,
             {"run_id": run_id, "workflow": workflow},
@@ -260,11 +261,11 @@ class Alerts:
 
     def _log_or_count(
         self,
-        group_key: _Kind,
+        group_key: _GroupKey,
         level: int,
         attributes: dict[str, Any],
-        line: _Line,
-        summary: _Line,
+        line: _LogMessage,
+        summary: _LogMessage,
         error: BaseException | None = None,
     ) -> None:
         """Log an alert, or only count it if its series has already logged enough.
@@ -283,44 +284,44 @@ class Alerts:
         shared_attributes = {
             name: value for name, value in attributes.items() if name != "run_id" and value in group_key
         }
-        series = self._series.setdefault(group_key, _Series(level, shared_attributes, summary))
-        if series.written < _LOGGED_INDIVIDUALLY or error is not None:
-            series.written += 1
+        series = self._series_by_key.setdefault(group_key, _Series(level, shared_attributes, summary))
+        if series.logged < _LOGGED_INDIVIDUALLY or error is not None:
+            series.logged += 1
             _alert(level, attributes, line, error)
         else:
             series.suppressed += 1
         if series.timer is None:
-            series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, group_key)
+            series.timer = asyncio.get_running_loop().call_later(series.interval_s, self._on_timer, group_key)
 
-    def _on_timer(self, group_key: _Kind) -> None:
+    def _on_timer(self, group_key: _GroupKey) -> None:
         """Log the summary of a series and double its interval, or end the series if it has counted nothing."""
-        series = self._series[group_key]
+        series = self._series_by_key[group_key]
         series.timer = None
         if not series.suppressed:
-            del self._series[group_key]
+            del self._series_by_key[group_key]
             return
         self._log_summary(series)
-        series.pause_s = min(2 * series.pause_s, _MAX_PAUSE_S)
-        series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, group_key)
+        series.interval_s = min(2 * series.interval_s, _MAX_INTERVAL_S)
+        series.timer = asyncio.get_running_loop().call_later(series.interval_s, self._on_timer, group_key)
 
     def _log_summary(self, series: _Series) -> None:
         template, *args = series.summary
-        attributes = {**series.about, "repeats": series.suppressed}
+        attributes = {**series.attributes, "repeats": series.suppressed}
         _alert(series.level, attributes, (template, f"{series.suppressed:,}", *args))
         series.suppressed = 0
 
     def close(self) -> None:
         """Log all pending alerts and counts."""
         self._log_failures()
-        for series in self._series.values():
+        for series in self._series_by_key.values():
             if series.timer is not None:
                 series.timer.cancel()
             if series.suppressed:
                 self._log_summary(series)
-        self._series.clear()
+        self._series_by_key.clear()
 
 
-def _alert(level: int, attributes: dict[str, Any], line: _Line, error: BaseException | None = None) -> None:
+def _alert(level: int, attributes: dict[str, Any], line: _LogMessage, error: BaseException | None = None) -> None:
     log_redacted(level, line[0], line[1:], {**attributes, "is_alert": True}, error)
 
 

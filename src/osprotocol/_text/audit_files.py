@@ -27,7 +27,7 @@ COLUMNS: Final = (
 )  # fmt: skip
 _BYTE_ORDER_MARK: Final = "\ufeff"
 """Without it, Excel does not read the file as UTF-8."""
-_CELL_UNITS: Final = 32_000
+_MAX_CELL_UNITS: Final = 32_000
 """Cells are truncated to this many UTF-16 code units. A cell of Excel holds 32,767."""
 _TRUNCATION_NOTE: Final = " … [cut; the NDJSON export has all of it]"
 _FORMULA_SIGNS: Final = "=+\\-@\uff1d\uff0b\uff0d\uff20\ufe66\ufe62\ufe63\ufe6b\u2212"
@@ -35,7 +35,7 @@ _FORMULA_SIGNS: Final = "=+\\-@\uff1d\uff0b\uff0d\uff20\ufe66\ufe62\ufe63\ufe6b\
 _JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*+"')
 
 
-def read_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = False) -> datetime:
+def parse_period_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = False) -> datetime:
     """Parse the inclusive start or exclusive end of a period. A date as the end includes that whole day.
 
     Args:
@@ -84,9 +84,9 @@ class _CsvWriter:
     def __init__(self, delimiter: str, zone: tzinfo | None) -> None:
         self._delimiter, self._zone = delimiter, zone
         other_delimiters = "".join(candidate for candidate in DELIMITERS if candidate != delimiter)
-        self._in_text = re.compile(rf'(?:\A|[{other_delimiters}\n\t])(?=(?:[^\S\n\t]|")*+[{_FORMULA_SIGNS}])')
+        self._formula_in_text = re.compile(rf'(?:\A|[{other_delimiters}\n\t])(?=(?:[^\S\n\t]|")*+[{_FORMULA_SIGNS}])')
         """Matches each place in a text where a cell could begin with a formula, possibly after spaces or quotes."""
-        self._in_json = re.compile(rf"([{other_delimiters}]\s*+)([{_FORMULA_SIGNS}])")
+        self._formula_in_json = re.compile(rf"([{other_delimiters}]\s*+)([{_FORMULA_SIGNS}])")
         """Matches the other delimiter (group 1) and a formula character after it (group 2), in a JSON string."""
 
     def line(self, cells: Iterable[str]) -> str:
@@ -97,46 +97,46 @@ class _CsvWriter:
     def rows(self, decision: Decision) -> Iterator[list[str]]:
         """Yield a row for each vote, repeating the request's cells; one row if the request has no votes."""
         request_cells = {
-            "time": self._text(decision.at),
-            "request": self._text(decision.request_id),
-            "run": self._text(decision.run_id),
-            "started_by": self._text(", ".join(decision.started_by)),
-            "approvers": self._text(", ".join(decision.approvers)),
+            "time": self._text_cell(decision.at),
+            "request": self._text_cell(decision.request_id),
+            "run": self._text_cell(decision.run_id),
+            "started_by": self._text_cell(", ".join(decision.started_by)),
+            "approvers": self._text_cell(", ".join(decision.approvers)),
         }
         for name in ("workflow", "kind", "question", "status", "approved", "asked_at", "digest", "deleted"):
-            request_cells[name] = self._text(getattr(decision, name))
+            request_cells[name] = self._text_cell(getattr(decision, name))
         for name in ("payload_asked", "payload_decided", "answer"):
-            request_cells[name] = self._value(getattr(decision, name))
-        for vote_cells in [self._vote(vote) for vote in decision.votes] or [{}]:
+            request_cells[name] = self._json_cell(getattr(decision, name))
+        for vote_cells in [self._vote_cells(vote) for vote in decision.votes] or [{}]:
             cells = request_cells | vote_cells
             yield [cells.get(name, "") for name in COLUMNS]
 
-    def _vote(self, vote: DecisionVote) -> dict[str, str]:
+    def _vote_cells(self, vote: DecisionVote) -> dict[str, str]:
         names = ("on_behalf_of", "vote", "reason", "counted", "via", "record")
-        cells = {"voter": self._text(vote.by), "voted_at": self._text(vote.at)}
+        cells = {"voter": self._text_cell(vote.by), "voted_at": self._text_cell(vote.at)}
         return (
             cells
-            | {name: self._text(getattr(vote, name)) for name in names}
-            | {"changes": self._value(vote.changes or None)}
+            | {name: self._text_cell(getattr(vote, name)) for name in names}
+            | {"changes": self._json_cell(vote.changes or None)}
         )
 
-    def _text(self, value: object) -> str:
+    def _text_cell(self, value: object) -> str:
         """Return a text cell, with an apostrophe before anything that could begin a formula."""
         if isinstance(value, datetime):
             return value.astimezone(self._zone).isoformat(" ", "seconds")
         if value is None or isinstance(value, bool):
             return {None: "", True: "yes", False: "no"}[value]
         text = mark_invisible(str(value).replace("\r\n", "\n"))
-        escaped = self._in_text.sub(r"\g<0>'", text)
+        escaped = self._formula_in_text.sub(r"\g<0>'", text)
         return _truncate(f"'{escaped}" if escaped.startswith(("\t", "\n")) else escaped)
 
-    def _value(self, value: Any) -> str:
+    def _json_cell(self, value: Any) -> str:
         """Return a JSON cell. Formula characters in its strings become JSON escapes, so the value stays the same."""
         if value is None:
             return ""
 
         def escape_formulas(string: re.Match[str]) -> str:
-            return self._in_json.sub(lambda match: f"{match[1]}\\u{ord(match[2]):04x}", string[0])
+            return self._formula_in_json.sub(lambda match: f"{match[1]}\\u{ord(match[2]):04x}", string[0])
 
         text = _JSON_STRING.sub(escape_formulas, _json(value))
         # Of all JSON values, only a negative number begins with a formula character.
@@ -152,6 +152,6 @@ def _truncate(text: str) -> str:
     units = text.encode("utf-16-le")
     return (
         text
-        if len(units) <= 2 * _CELL_UNITS
-        else units[: 2 * _CELL_UNITS].decode("utf-16-le", "ignore") + _TRUNCATION_NOTE
+        if len(units) <= 2 * _MAX_CELL_UNITS
+        else units[: 2 * _MAX_CELL_UNITS].decode("utf-16-le", "ignore") + _TRUNCATION_NOTE
     )

@@ -25,7 +25,7 @@ from osprotocol._values.schemas.reader import DECIMAL, OTHER_NAMES, branches_at
 from osprotocol.protocol.request import Request
 
 _ABSENT: Final = object()
-_VALUE_CHARACTERS: Final = 60
+_MAX_VALUE_CHARACTERS: Final = 60
 _CONTEXT_CHARACTERS: Final = 15
 """How many characters before the first difference are kept when texts are truncated."""
 
@@ -62,7 +62,7 @@ def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -
         texts = _truncate(_text_at(redacted_before, old_path, schema), _text_at(redacted_after, new_path, schema))
         path = new_path or old_path or ()
         changes.append(
-            FieldChange(_name(path), *texts, adds_null=old_path is None and _is_null_at(redacted_after, path))
+            FieldChange(_label_of(path), *texts, adds_null=old_path is None and _is_null_at(redacted_after, path))
         )
     return sorted(changes, key=lambda change: not is_amount(change.field))
 
@@ -129,7 +129,7 @@ def _differences(before: Any, after: Any, old_path: Path, new_path: Path) -> Ite
         yield old_path, new_path
 
 
-def _name(path: Path) -> str:
+def _label_of(path: Path) -> str:
     """Return a path as a label for people: ``("items", 0, "unit_price")`` becomes ``Items 1, Unit price``."""
     name = ""
     for part in path:
@@ -137,7 +137,7 @@ def _name(path: Path) -> str:
             name = f"{name or 'Item'} {part + 1}"
         else:
             name = f"{name}, {humanized(part)}" if name else humanized(part)
-    return " ".join(redact_text(name).split())[: 2 * _VALUE_CHARACTERS] or "Value"
+    return " ".join(redact_text(name).split())[: 2 * _MAX_VALUE_CHARACTERS] or "Value"
 
 
 def _is_null_at(redacted: Any, path: Path) -> bool:
@@ -176,9 +176,9 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
 def _truncate(old: str, new: str) -> tuple[str, str]:
     """Truncate two texts so that their first difference stays visible."""
     start = 0
-    if max(len(old), len(new)) > _VALUE_CHARACTERS:
+    if max(len(old), len(new)) > _MAX_VALUE_CHARACTERS:
         differing_indexes = (index for index, pair in enumerate(zip(old, new, strict=False)) if pair[0] != pair[1])
         start = max(0, next(differing_indexes, min(len(old), len(new))) - _CONTEXT_CHARACTERS)
-    end = start + _VALUE_CHARACTERS
+    end = start + _MAX_VALUE_CHARACTERS
     old, new = (f"{'…' if start else ''}{text[start:end]}{'…' if text[end:] else ''}" for text in (old, new))
     return old, new

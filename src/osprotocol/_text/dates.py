@@ -15,7 +15,7 @@ from pydantic_core import to_jsonable_python
 
 from osprotocol._foundation.durations import read_duration
 from osprotocol._lifecycle.ticks import zone_named
-from osprotocol._text.numbers import AmbiguousError, Mark, plain_digits
+from osprotocol._text.numbers import AmbiguousError, DecimalMark, plain_digits
 from osprotocol.errors import InvalidOptionError
 
 _MONTHS: Final = (
@@ -26,7 +26,7 @@ _YEAR_FIRST: Final = re.compile(r"(\d{4})([-./]) ?(\d\d?)\2 ?(\d\d?)\.?")
 """``2030-12-31`` or ``2030. 12. 31.``. The groups are the year, separator, month and day."""
 _YEAR_LAST: Final = re.compile(r"(\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4})")
 """``31.12.2030`` or ``12/31/2030``. The groups are a number, the separator, a number and the year."""
-_NAMED: Final = re.compile(r"(?:(\d\d?)\.?[ -]([a-z]{3,9})\.?|([a-z]{3,9})\.? (\d\d?)),?[ -](\d{4})")
+_NAMED_MONTH: Final = re.compile(r"(?:(\d\d?)\.?[ -]([a-z]{3,9})\.?|([a-z]{3,9})\.? (\d\d?)),?[ -](\d{4})")
 """``31 dec 2030`` (groups 1 and 2) or ``december 31, 2030`` (groups 3 and 4). Group 5 is the year."""
 _ZONE: Final = r"z|utc|gmt|(?:utc|gmt)? ?[+\u2212-]\d\d?(?::?\d\d)?"
 _OFFSET: Final = re.compile(r"(?:utc|gmt)? ?([+\u2212-])([01]?\d|2[0-3])(?::?([0-5]\d))?")
@@ -35,7 +35,7 @@ _CLOCK: Final = r"(\d\d?)(?:[:.h](\d\d)(?:[:.](\d\d)(?:[.,](\d{1,9}))?)?|h|(?= ?
 """``18:30``, ``18h`` or ``6 pm``. The groups are the hour, minute, second, fraction, and "a" or "p"."""
 _TIME: Final = re.compile(rf"{_CLOCK} ?({_ZONE})?")
 """`_CLOCK`, with an optional zone as group 6."""
-_MOMENT: Final = re.compile(
+_DATE_AND_TIME: Final = re.compile(
     r"(?P<day>.{6,20}?[\d.])(?:t|,? (?:at )?)"
     rf"(?P<clock>{_CLOCK}) ?(?P<zone>{_ZONE}|[a-z_]+/[\w/+-]+)?",
     re.IGNORECASE,
@@ -62,7 +62,7 @@ def iso_duration(text: str) -> str | None:
     return str(to_jsonable_python(timedelta(seconds=seconds)))
 
 
-def read_date(text: str, decimal_mark: Mark) -> str:
+def parse_date(text: str, decimal_mark: DecimalMark) -> str:
     """Parse a typed date. With a decimal comma, ``3.4.2030`` has the day first; otherwise it is ambiguous.
 
     Raises:
@@ -78,7 +78,7 @@ def read_date(text: str, decimal_mark: Mark) -> str:
         first, second, year = int(match[1]), int(match[3]), int(match[4])
         is_day_first = match[2] == "." and decimal_mark == ","
         candidates = [(year, second, first)] if is_day_first else [(year, second, first), (year, first, second)]
-    elif match := _NAMED.fullmatch(text):
+    elif match := _NAMED_MONTH.fullmatch(text):
         months = (number for number, name in enumerate(_MONTHS, 1) if name.startswith(match[2] or match[3]))
         candidates = [(int(match[5]), month, int(match[1] or match[4])) for month in months]
     valid_dates: list[date] = []
@@ -93,7 +93,7 @@ def read_date(text: str, decimal_mark: Mark) -> str:
     return valid_dates[0].isoformat()
 
 
-def read_time(text: str) -> str:
+def parse_time(text: str) -> str:
     """Parse a typed time of day, such as ``18:30``, ``18.30`` or ``6:30 pm``, keeping its offset if it has one.
 
     Raises:
@@ -111,7 +111,7 @@ def read_time(text: str) -> str:
     raise ValueError("must be a time, for example 18:30")
 
 
-def read_moment(text: str, decimal_mark: Mark, zone: str = "") -> str:
+def parse_datetime(text: str, decimal_mark: DecimalMark, zone: str = "") -> str:
     """Parse a typed date and time.
 
     Args:
@@ -123,10 +123,10 @@ def read_moment(text: str, decimal_mark: Mark, zone: str = "") -> str:
         AmbiguousError: the date has two meanings, or the time occurs twice in the zone.
         ValueError: the text is not a date and time, the time does not exist, or the zone is not known.
     """
-    match = _MOMENT.fullmatch(plain_digits(text))
+    match = _DATE_AND_TIME.fullmatch(plain_digits(text))
     if match is None:
         raise ValueError("must be a date and time, for example 2030-12-31 18:00")
-    local = f"{read_date(match['day'], decimal_mark)}T{read_time(match['clock'])}"
+    local = f"{parse_date(match['day'], decimal_mark)}T{parse_time(match['clock'])}"
     zone = match["zone"] or plain_digits(zone)
     return local + (_offset_in(zone, datetime.fromisoformat(local)) if "/" in zone else _offset(zone))
 

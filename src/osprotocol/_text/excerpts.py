@@ -13,10 +13,10 @@ from typing import Any, Final
 from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._values.json import encode
 
-EXCERPT_CHARACTERS: Final = 120
-VALUE_CHARACTERS: Final = 48
+MAX_EXCERPT_CHARACTERS: Final = 120
+MAX_VALUE_CHARACTERS: Final = 48
 """The most characters of one value in an excerpt that has several. A single value gets twice as many."""
-_ITEMS: Final = "items"
+_ITEMS_FIELD: Final = "items"
 """The field in the ``details`` of a stored error that names the failed items."""
 
 
@@ -32,7 +32,7 @@ def leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
         yield path, value if isinstance(value, str) else encode(value)
 
 
-def cut(text: str, max_characters: int) -> str:
+def truncate_line(text: str, max_characters: int) -> str:
     """Return a text on one line, truncated with an ellipsis if it is longer than `max_characters`."""
     line = " ".join(text.replace("\x00", "␀").split())
     return line if len(line) <= max_characters else f"{line[: max_characters - 1]}…"
@@ -40,30 +40,30 @@ def cut(text: str, max_characters: int) -> str:
 
 def arguments_text(arguments: Mapping[str, Any]) -> str:
     """Return the arguments of a call in one short line, such as ``path=part27.csv, size=3``."""
-    pairs = list(islice(leaves(dict(arguments)), EXCERPT_CHARACTERS))
-    max_value_characters = VALUE_CHARACTERS if len(pairs) > 1 else 2 * VALUE_CHARACTERS
+    pairs = list(islice(leaves(dict(arguments)), MAX_EXCERPT_CHARACTERS))
+    max_value_characters = MAX_VALUE_CHARACTERS if len(pairs) > 1 else 2 * MAX_VALUE_CHARACTERS
     parts: list[str] = []
     previous_path = None
     for path, value in pairs:
         name = path.rpartition(".")[2]
         # The items of a list share one name. The arguments of a built-in function have numbers instead of names.
         needs_name = path != previous_path and not name.isdigit()
-        label = f"{cut(name, VALUE_CHARACTERS)}=" if needs_name else ""
-        parts.append(label + _cut_value(value, max_value_characters))
+        label = f"{truncate_line(name, MAX_VALUE_CHARACTERS)}=" if needs_name else ""
+        parts.append(label + _shorten_value(value, max_value_characters))
         previous_path = path
-        if len(", ".join(parts)) > EXCERPT_CHARACTERS and len(parts) > 1:
+        if len(", ".join(parts)) > MAX_EXCERPT_CHARACTERS and len(parts) > 1:
             parts[-1] = "…"  # drop it whole, because truncating it again would lose a file name
             break
     return escape_invisible(", ".join(parts))
 
 
-def _cut_value(text: str, max_characters: int) -> str:
+def _shorten_value(text: str, max_characters: int) -> str:
     """Shorten a value. A single line loses its middle, because paths and URLs differ at their ends."""
     is_already_truncated = text.endswith("…")
     if len(text) <= max_characters or is_already_truncated or "\n" in text:
-        return cut(text, max_characters)
+        return truncate_line(text, max_characters)
     head_length = max_characters // 6
-    return cut(f"{text[:head_length]}…{text[head_length + 1 - max_characters :]}", max_characters)
+    return truncate_line(f"{text[:head_length]}…{text[head_length + 1 - max_characters :]}", max_characters)
 
 
 def item_text(indexes: Sequence[int], arguments: Mapping[str, Any]) -> str:
@@ -75,12 +75,12 @@ def item_text(indexes: Sequence[int], arguments: Mapping[str, Any]) -> str:
 
 def item_details(items: Sequence[str]) -> dict[str, Any]:
     """Return what the ``details`` of a stored error say about its failed items; empty if it has none."""
-    return {_ITEMS: list(items)} if items else {}
+    return {_ITEMS_FIELD: list(items)} if items else {}
 
 
 def items_in(details: Any) -> list[str]:
     """Return the failed items that the ``details`` of an error name. Releases up to 0.5.0 stored none."""
-    items = details.get(_ITEMS) if isinstance(details, dict) else None
+    items = details.get(_ITEMS_FIELD) if isinstance(details, dict) else None
     return [str(item) for item in items] if isinstance(items, list) else []
 
 

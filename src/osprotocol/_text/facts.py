@@ -13,23 +13,34 @@ from decimal import MAX_PREC, Decimal, localcontext
 from itertools import islice
 from typing import Any, Final
 
-from osprotocol._text.numbers import Mark, shown_to
+from osprotocol._text.numbers import DecimalMark, for_reader
 from osprotocol._values.attachments import describe_document
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import is_secret_field, redact_text
 
 MAX_FACTS: Final = 4
-_FACT_CHARACTERS: Final = 60
+_MAX_FACT_CHARACTERS: Final = 60
 _MAX_LIST_ITEMS: Final = 3
 _SCANNED_CHARACTERS: Final = 8_192
 """How many characters of a text are scanned for secrets before it is truncated."""
 _CAMEL: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
 """Matches between the words of a name in camel case."""
-_CURRENCIES: Final = ("currency", "currency code")
-_CURRENCY: Final = re.compile(r"[A-Z]{3}")
+_CURRENCY_FIELDS: Final = ("currency", "currency code")
+_CURRENCY_CODE: Final = re.compile(r"[A-Z]{3}")
 """Upper case only: services that count in cents write ``eur``, and their amounts are left unformatted."""
-_AMOUNTS: Final = ("amount", "price")
-_DECIMALS: Final = (*_AMOUNTS, "balance", "cost", "fee", "quantity", "rate", "subtotal", "sum", "tax", "total")
+_AMOUNT_WORDS: Final = ("amount", "price")
+_DECIMAL_WORDS: Final = (
+    *_AMOUNT_WORDS,
+    "balance",
+    "cost",
+    "fee",
+    "quantity",
+    "rate",
+    "subtotal",
+    "sum",
+    "tax",
+    "total",
+)
 """If a field's name ends in one of these, a string of digits in it is a Decimal, not a version or an id."""
 _NUMBER: Final = re.compile(r"(-?)(0|[1-9][0-9]{0,29})(?:\.([0-9]+))?")
 """A number without an exponent. The groups are the sign, the whole part and the decimals."""
@@ -48,34 +59,40 @@ def humanized(name: str) -> str:
 
 def is_amount(name: str) -> bool:
     """Return whether the last word of a field's name is "amount" or "price", as in ``unitPrice``."""
-    return humanized(name).lower().rpartition(" ")[2] in _AMOUNTS
+    return humanized(name).lower().rpartition(" ")[2] in _AMOUNT_WORDS
 
 
-def number_text(name: str, value: Any, mark: Mark) -> str:
+def number_text(name: str, value: Any, mark: DecimalMark) -> str:
     """Format a number, or a string whose name marks it as a Decimal, for this decimal mark; otherwise return ""."""
     if isinstance(value, str):
-        is_decimal = _NUMBER.fullmatch(value) and humanized(name).lower().rpartition(" ")[2] in _DECIMALS
-        return shown_to(mark, value) if is_decimal else ""
-    return shown_to(mark, encode(value)) if type(value) in (int, float) else ""
+        is_decimal = _NUMBER.fullmatch(value) and humanized(name).lower().rpartition(" ")[2] in _DECIMAL_WORDS
+        return for_reader(mark, value) if is_decimal else ""
+    return for_reader(mark, encode(value)) if type(value) in (int, float) else ""
 
 
-def amounts_in(value: Mapping[str, Any], mark: Mark = ".") -> dict[str, str]:
+def amounts_in(value: Mapping[str, Any], mark: DecimalMark = ".") -> dict[str, str]:
     """Return the formatted amounts of an object by key; empty unless it has an amount and exactly one currency.
 
     ``{"amount": 1249.5, "currency": "EUR"}`` becomes ``{"amount": "1,249.50 EUR", "currency": ""}``. The currency's
     text is empty because each amount includes it.
     """
     words_by_key = {key: humanized(key).lower() for key in value}
-    currency_keys = [key for key, name in words_by_key.items() if name in _CURRENCIES]
-    if len(currency_keys) != 1 or not isinstance(code := value[currency_keys[0]], str) or not _CURRENCY.fullmatch(code):
+    currency_keys = [key for key, name in words_by_key.items() if name in _CURRENCY_FIELDS]
+    if (
+        len(currency_keys) != 1
+        or not isinstance(code := value[currency_keys[0]], str)
+        or not _CURRENCY_CODE.fullmatch(code)
+    ):
         return {}
     amounts = {
-        key: f"{shown_to(mark, text)} {code}" for key in value if is_amount(key) and (text := _grouped(value[key]))
+        key: f"{for_reader(mark, text)} {code}"
+        for key in value
+        if is_amount(key) and (text := _format_amount(value[key]))
     }
     return {**amounts, currency_keys[0]: ""} if amounts else {}
 
 
-def _grouped(value: Any) -> str:
+def _format_amount(value: Any) -> str:
     """Format a number exactly, with separators and at least two decimals if it has any; "" for anything else."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return ""
@@ -86,7 +103,7 @@ def _grouped(value: Any) -> str:
     return f"{sign}{_THOUSANDS.sub(',', whole)}{'' if decimals is None else f'.{decimals:0<2}'}"
 
 
-def totals_of(values: Sequence[Any], mark: Mark) -> list[tuple[str, int]]:
+def totals_of(values: Sequence[Any], mark: DecimalMark) -> list[tuple[str, int]]:
     """Sum the field ``amount`` exactly for each currency, and return pairs such as ``("1,500 EUR", 3)``.
 
     The second item is the number of values in the sum. Values without a numeric amount are skipped.
@@ -94,13 +111,13 @@ def totals_of(values: Sequence[Any], mark: Mark) -> list[tuple[str, int]]:
     amounts_by_currency: dict[str, list[Decimal]] = {}
     for value in values:
         fields = {humanized(key).lower(): part for key, part in value.items()} if isinstance(value, dict) else {}
-        currency = " ".join(_text(fields[name], name, mark) for name in _CURRENCIES if name in fields)
+        currency = " ".join(_fact_text(fields[name], name, mark) for name in _CURRENCY_FIELDS if name in fields)
         amount = fields.get("amount")
         if _ANY_NUMBER.fullmatch(text := amount if isinstance(amount, str) else encode(amount)):
             amounts_by_currency.setdefault(currency, []).append(Decimal(text))
     with localcontext(prec=MAX_PREC):
         total_by_currency = {
-            currency: shown_to(mark, f"{sum(parts):,f}") for currency, parts in amounts_by_currency.items()
+            currency: for_reader(mark, f"{sum(parts):,f}") for currency, parts in amounts_by_currency.items()
         }
     return [
         (f"{total} {currency}".rstrip(), len(amounts_by_currency[currency]))
@@ -108,7 +125,7 @@ def totals_of(values: Sequence[Any], mark: Mark) -> list[tuple[str, int]]:
     ]
 
 
-def facts_in(value: Any, nearby_text: str = "", mark: Mark = ".") -> list[tuple[str, str]]:
+def facts_in(value: Any, nearby_text: str = "", mark: DecimalMark = ".") -> list[tuple[str, str]]:
     """Return the first facts of a value as (name, text) pairs, leaving out secrets and lists of objects or lists.
 
     Args:
@@ -116,19 +133,21 @@ def facts_in(value: Any, nearby_text: str = "", mark: Mark = ".") -> list[tuple[
         nearby_text: the text shown beside the facts. Facts that it already contains are left out too.
         mark: the reader's decimal mark.
     """
-    facts = ((humanized(name), text) for name, text in _leaves(value, mark) if text and not _is_in(text, nearby_text))
+    facts = (
+        (humanized(name), text) for name, text in _leaves(value, mark) if text and not _occurs_in(text, nearby_text)
+    )
     return list(islice(facts, MAX_FACTS))
 
 
-def _is_in(text: str, nearby_text: str) -> bool:
+def _occurs_in(text: str, nearby_text: str) -> bool:
     """Return whether `text` occurs in `nearby_text` as whole words."""
     return re.search(rf"(?<!\w){re.escape(text)}(?!\w)", nearby_text) is not None
 
 
-def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]:
+def _leaves(value: Any, mark: DecimalMark, name: str = "") -> Iterator[tuple[str, str]]:
     """Yield each part that fits in a line, with its name; the text is "" if there is nothing to show."""
     if (line := describe_document(value)) is not None:
-        yield name, _text(line, "", mark)
+        yield name, _fact_text(line, "", mark)
     elif isinstance(value, Mapping):
         money = amounts_in(value, mark)
         for key, child in value.items():
@@ -139,18 +158,18 @@ def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]
     elif isinstance(value, list):
         if not any(isinstance(item, dict | list) for item in value):
             more = f" and {len(value) - _MAX_LIST_ITEMS} more" if len(value) > _MAX_LIST_ITEMS else ""
-            yield name, ", ".join(_text(item, name, mark) for item in value[:_MAX_LIST_ITEMS]) + more
+            yield name, ", ".join(_fact_text(item, name, mark) for item in value[:_MAX_LIST_ITEMS]) + more
     else:
-        yield name, _text(value, name, mark)
+        yield name, _fact_text(value, name, mark)
 
 
-def _text(value: Any, name: str, mark: Mark) -> str:
+def _fact_text(value: Any, name: str, mark: DecimalMark) -> str:
     """Return the short, redacted text of a value; "" for None and False, which are not worth showing."""
     if number := number_text(name, value, mark):
-        return number[:_FACT_CHARACTERS]
+        return number[:_MAX_FACT_CHARACTERS]
     if isinstance(value, str):
         line = " ".join(redact_text(value[:_SCANNED_CHARACTERS]).split())
-        return line if len(line) <= _FACT_CHARACTERS else f"{line[: _FACT_CHARACTERS - 1]}…"
+        return line if len(line) <= _MAX_FACT_CHARACTERS else f"{line[: _MAX_FACT_CHARACTERS - 1]}…"
     if value is None or isinstance(value, bool):
         return "Yes" if value else ""
-    return encode(value)[:_FACT_CHARACTERS]
+    return encode(value)[:_MAX_FACT_CHARACTERS]

@@ -11,7 +11,7 @@ import re
 import unicodedata
 from typing import Final, Literal, NamedTuple
 
-Mark = Literal[".", ","] | None
+DecimalMark = Literal[".", ","] | None
 """A reader's decimal mark; None if it is not known."""
 
 _COMMA_LANGUAGES: Final = re.compile(
@@ -35,7 +35,7 @@ _SIGNS: Final = str.maketrans(
 """Maps Unicode variants of signs and marks to ASCII, and apostrophes that group digits to spaces."""
 _ARABIC_MARK: Final = "\u066b"
 _PARTS: Final = re.compile(r"(?:([+-]) ?)?([0-9., \u066b]+)([eE][+-]?[0-9]{1,3})?")
-"""The groups are the sign, the body and the exponent; see `_Typed`."""
+"""The groups are the sign, the body and the exponent; see `_NumberParts`."""
 _AMBIGUOUS: Final = re.compile(r"([+-]?[1-9][0-9]{0,2})([.,])([0-9]{3})")
 """The groups are the part before the point or comma, that character, and the three digits after it."""
 _GROUPED: Final = re.compile(r"[0-9]*|[1-9][0-9]{0,2}(?:_[0-9]{3})+|[1-9][0-9]?(?:_[0-9]{2})+_[0-9]{3}")
@@ -48,7 +48,7 @@ class AmbiguousError(ValueError):
     """A text has two meanings for its reader. The message names both, and how to type each."""
 
 
-class _Typed(NamedTuple):
+class _NumberParts(NamedTuple):
     """A number as it was typed. Its `body` has the digits, their grouping and the decimal mark."""
 
     sign: str
@@ -62,7 +62,7 @@ class _Typed(NamedTuple):
         return match[2] if match and not self.exponent else None
 
 
-def decimal_mark(language: str) -> Mark:
+def decimal_mark(language: str) -> DecimalMark:
     """Return the decimal mark of a language tag, a POSIX locale, or the first language in ``Accept-Language``.
 
     For example, ``de-DE`` has a comma and ``en_US.UTF-8`` a point. Return None if the mark is uncertain, as for
@@ -83,7 +83,7 @@ def plain_digits(text: str) -> str:
     return " ".join("".join(str(unicodedata.decimal(character, character)) for character in visible_characters).split())
 
 
-def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
+def parse_number(text: str, mark: DecimalMark, *, whole: bool = False) -> str:
     """Convert a typed number to JSON notation, keeping every digit: ``1.234,50`` becomes ``1234.50``.
 
     Args:
@@ -95,7 +95,7 @@ def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
         AmbiguousError: it has two meanings for this person.
         ValueError: it is not a number.
     """
-    parse = _read_integer if whole else _read_decimal
+    parse = _parse_integer if whole else _parse_decimal
     typed = _split(text)
     number = None if typed is None else parse(typed, mark)
     if number is None:
@@ -104,15 +104,15 @@ def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
     return number
 
 
-def _split(text: str) -> _Typed | None:
+def _split(text: str) -> _NumberParts | None:
     """Split a typed number into its sign, body and exponent; None if it does not have that form."""
     parts = _PARTS.fullmatch(plain_digits(text.translate(_SIGNS)))
     if parts is None:
         return None
-    return _Typed(sign="-" if parts[1] == "-" else "", body=parts[2], exponent=parts[3] or "")
+    return _NumberParts(sign="-" if parts[1] == "-" else "", body=parts[2], exponent=parts[3] or "")
 
 
-def _read_integer(typed: _Typed, mark: Mark) -> str | None:
+def _parse_integer(typed: _NumberParts, mark: DecimalMark) -> str | None:
     """Return an integer in JSON notation; None if the input is not one. Decimals are allowed if they are zeros."""
     if separator := typed.ambiguous_mark:
         as_thousands = typed.sign + typed.body.replace(separator, "")
@@ -127,7 +127,7 @@ def _read_integer(typed: _Typed, mark: Mark) -> str | None:
     return None if decimals.strip("0") else typed.sign + integer
 
 
-def _read_decimal(typed: _Typed, mark: Mark) -> str | None:
+def _parse_decimal(typed: _NumberParts, mark: DecimalMark) -> str | None:
     """Return a number in JSON notation; None if the input is not one.
 
     The ambiguous form is accepted only with the person's own decimal mark. Otherwise the error offers both readings.
@@ -173,6 +173,6 @@ def unambiguous(number: str) -> str:
     return number[:-1] if number.endswith("0") else f"{number}0"
 
 
-def shown_to(mark: Mark, number: str) -> str:
+def for_reader(mark: DecimalMark, number: str) -> str:
     """Return a number in English notation as it is if the reader's mark is a point, otherwise made `unambiguous`."""
     return number if mark == "." else unambiguous(number)

@@ -1,7 +1,7 @@
 """Detects a typed answer that means "no", in several languages.
 
 LangGraph code often tests an answer with ``if interrupt(...)``. Any non-empty text is true there, so typing "no" would
-approve. The CLI, the console and the tools for agents use `is_refusal` to warn, or to ask what the person means.
+approve. The CLI, the console and the tools for agents use `sounds_like_no` to warn, or to ask what the person means.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ _REFUSAL = re.compile(
     )\b | \s*[👎❌🚫]""",
     re.IGNORECASE | re.VERBOSE,
 )
-_READ_CHARACTERS = 100
+_MAX_SCANNED_CHARACTERS = 100
 """How many characters at the start of an answer are examined."""
 
 TEXT_IS_TRUE = "any text counts as true in 'if interrupt(...)'"
 """The explanation that such warnings share."""
 
 
-def is_refusal(answer: object) -> bool:
+def sounds_like_no(answer: object) -> bool:
     """Return whether an answer is a text whose first or second word is a refusal.
 
     This is a guess: "no problem" matches too. Use it only to ask or warn, never to decide.
     """
-    return isinstance(answer, str) and _REFUSAL.match(answer[:_READ_CHARACTERS]) is not None
+    return isinstance(answer, str) and _REFUSAL.match(answer[:_MAX_SCANNED_CHARACTERS]) is not None

@@ -7,11 +7,11 @@ from typing import Any
 
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._text.facts import facts_in
-from osprotocol._text.numbers import Mark
+from osprotocol._text.numbers import DecimalMark
 from osprotocol.protocol.request import Request
 
 
-def has_words(request: Request, text: str, mark: Mark) -> bool:
+def has_words(request: Request, text: str, mark: DecimalMark) -> bool:
     """Return whether `text` is empty, is the id of the request or its run, or has only words that the request has.
 
     The prompt, workflow name, starters and payload are searched. Redact the request for the reader first, or a search

@@ -1,14 +1,14 @@
 """Words what a retry does with sagas that have rolled back, for the console and the terminal.
 
 A retry normally keeps completed steps. But the steps of a saga that has rolled back were undone, so they run again, and
-people need to know that. The shared phrases are constants in `errors/_prices.py`.
+people need to know that. The shared phrases are constants in `errors/_consequences.py`.
 """
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from osprotocol.errors import _prices
+from osprotocol.errors import _consequences
 
 
 class RepeatedSagas(NamedTuple):
@@ -33,7 +33,7 @@ class RepeatedSagas(NamedTuple):
 def before_retry(sagas: RepeatedSagas | None) -> str:
     """Return the notice to show before a retry: "" if no saga is repeated, and the general rule if `sagas` is None."""
     if sagas is None:
-        return f"{_prices.RETRY.capitalize()}."
+        return f"{_consequences.RETRY.capitalize()}."
     if not sagas.total:
         return ""
     kept_sentence = " The other completed steps do not run again." if sagas.keeps_work else ""
@@ -43,7 +43,7 @@ def before_retry(sagas: RepeatedSagas | None) -> str:
 def after_retry(sagas: RepeatedSagas | None) -> str:
     """Return the notice on the page of the new run. `sagas` is None if they are unknown."""
     if sagas is None:
-        return f"This is the new run. {_prices.RETRY.capitalize()}."
+        return f"This is the new run. {_consequences.RETRY.capitalize()}."
     if not sagas.total:
         return "This is the new run. It keeps the completed steps of the old run."
     kept_sentence = " It keeps the other completed steps of the old run." if sagas.keeps_work else ""
@@ -64,4 +64,4 @@ def _rollbacks(sagas: RepeatedSagas) -> str:
 
 
 def _repetition(sagas: RepeatedSagas) -> str:
-    return _prices.RETRY_SAGA if sagas.total == 1 else _prices.RETRY_SAGAS
+    return _consequences.RETRY_SAGA if sagas.total == 1 else _consequences.RETRY_SAGAS

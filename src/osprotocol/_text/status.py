@@ -90,7 +90,7 @@ def own_pause(run: RunSnapshot) -> Waiting | None:
     return next((wait for wait in run.waiting_on if wait.kind == "paused" and wait.run_id is None), None)
 
 
-def awaited(wait: Waiting) -> str:
+def describe_wait(wait: Waiting) -> str:
     """Return what a run waits for, as the object of "waits for": ``message paid``, ``a place, 2 ahead``."""
     match wait.kind:
         case "message":
@@ -185,17 +185,17 @@ def excluded_from(request: Request) -> list[str]:
     return [*request.not_by, *(request.started_by if request.four_eyes else ())]
 
 
-def now_asked(request: Request) -> list[str]:
+def current_approvers(request: Request) -> list[str]:
     """Return the approvers, with each person who has reassigned the request replaced by their delegate."""
     delegate_by_approver = {delegation.by: delegation.to for delegation in request.delegations if delegation.reassigned}
     return [delegate_by_approver.get(name, name) for name in request.approvers]
 
 
-def outstanding(request: Request) -> list[str]:
+def outstanding_approvers(request: Request) -> list[str]:
     """Return the named approvers who can still answer, and the groups whose members can."""
     voters = [name for response in request.responses for name in (response.by, response.on_behalf_of) if name]
     unavailable = set(map(name_key, (*voters, *excluded_from(request))))
-    return [name for name in now_asked(request) if name_key(name) not in unavailable]
+    return [name for name in current_approvers(request) if name_key(name) not in unavailable]
 
 
 def approvals_of(request: Request) -> int:
@@ -224,7 +224,7 @@ def missing_answers(request: Request) -> str:
         missing = (
             count(needed, "more approval") if approvals else "an approval" if needed == 1 else f"{needed} approvals"
         )
-    names = outstanding(request)
+    names = outstanding_approvers(request)
     return f"{missing} from {listed(names)}" if names else missing
 
 
@@ -233,12 +233,12 @@ def missing_voters(request: Request) -> str:
     needed = request.required_approvals - approvals_of(request)
     if not request.approvers:
         return f"{needed}{' more' if request.responses else ''} {'person' if needed == 1 else 'people'}"
-    candidates = outstanding(request)
+    candidates = outstanding_approvers(request)
     names = ", ".join(candidates)
     return names if len(candidates) <= needed else f"{needed} of {names}"
 
 
-def lasting_message(request: Request | RequestState) -> str | None:
+def message_without_problem(request: Request | RequestState) -> str | None:
     """Return the message of a request, without the part that says why it was asked again.
 
     Only a request with a revision above 1 has been asked again. `_lifecycle/notices.py` defines the parts.
@@ -248,7 +248,7 @@ def lasting_message(request: Request | RequestState) -> str | None:
 
 def note_of(request: Request | RequestState) -> str:
     """Return the message of a request for display, prefixed with its kind; "" if no message still applies."""
-    message = request.message if request.status == "open" else lasting_message(request)
+    message = request.message if request.status == "open" else message_without_problem(request)
     is_reopened = request.status == "open" and request.revision > 1
     return parse_notice(message).shown(is_reopened=is_reopened) if message else ""
 

@@ -19,27 +19,27 @@ _TRACEPARENT = re.compile(r"(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-
 """Matches the beginning of a valid ``traceparent``. The standard forbids the version ff, and ids that are all zeros."""
 _TRACESTATE = re.compile(r"[ -~]{1,512}")
 
-given_context: ContextVar[str | None] = ContextVar("osprotocol_trace", default=None)
+caller_context_override: ContextVar[str | None] = ContextVar("osprotocol_trace", default=None)
 """The context of a caller in another thread or process, which overrides the current span.
 
 An empty string means that the caller has no context. None means that there is no override.
 """
 
 
-def has_begun(stored: str | None) -> bool:
+def has_start_span(stored: str | None) -> bool:
     """Return whether a run's stored value is the context of its start span, rather than a cause or None."""
     return stored is not None and not stored.startswith((UNDER, AFTER))
 
 
-def under(context: str | None) -> str | None:
+def cause_under(context: str | None) -> str | None:
     """Return the cause for a run that joins the trace of a caller or of another run; None without a context.
 
     If the other run still has only a cause, the new run gets the same cause.
     """
-    return f"{UNDER}{context}" if context and has_begun(context) else context or None
+    return f"{UNDER}{context}" if context and has_start_span(context) else context or None
 
 
-def after(stored: str | None) -> str | None:
+def cause_after(stored: str | None) -> str | None:
     """Return the cause for a run or chapter that begins a new trace, linked to what an earlier run has `stored`."""
     return None if stored is None else f"{AFTER}{stored.removeprefix(UNDER).removeprefix(AFTER)}"
 

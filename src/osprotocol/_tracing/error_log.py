@@ -22,7 +22,7 @@ from osprotocol.errors import CorruptDatabaseError, EngineClosedError, EngineErr
 
 _QUIET_S = 600.0
 """A cause that has not occurred for this long is logged again when it returns."""
-_CHARACTERS = 500
+_MAX_CHARACTERS = 500
 _URL_PATH = re.compile(r"(://[^\s/?#]*)[/?#]\S+")
 """Matches a URL, with its scheme's ``://`` and host as group 1. The rest is masked, since a webhook's path is a
 secret."""
@@ -85,12 +85,12 @@ class ErrorLog:
         return is_new
 
 
-def is_refusal(error: BaseException) -> bool:
+def is_rejection(error: BaseException) -> bool:
     """Return whether an error is an ordinary rejection, such as for a run that has ended, rather than a fault."""
     return isinstance(error, OSProtocolError) and not isinstance(error, EngineError)
 
 
-def is_interrupt(error: BaseException) -> bool:
+def is_from_signal_handler(error: BaseException) -> bool:
     """Return whether an error that was raised during a start probably came from the caller's signal handler.
 
     A start itself fails only with osprotocol's errors, and never with `StepTimedOutError`. So anything else, such as
@@ -114,7 +114,7 @@ def describe(error: BaseException) -> str:
     if not isinstance(error, OSProtocolError):
         text = _URL_PATH.sub(rf"\1/{MASK}", f"{type(error).__name__}: {text}".removesuffix(": "))
     text = escape_invisible(redact_text(text, fully=True).replace("\x00", " "))
-    return text if len(text) <= _CHARACTERS else f"{text[: _CHARACTERS - 1]}…"
+    return text if len(text) <= _MAX_CHARACTERS else f"{text[: _MAX_CHARACTERS - 1]}…"
 
 
 def _frames(error: BaseException) -> list[traceback.FrameSummary]:

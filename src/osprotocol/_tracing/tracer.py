@@ -4,8 +4,8 @@ A run outlives a process, so a span's parent is passed as a *context*: the text 
 are microseconds since 1970. Samplers, processors and exporters are the application's code and must not fail a run, so
 their errors are only logged.
 
-A replay executes workflow code again, including any spans that the code creates. `Tracer.enter` and `_UserSpans` work
-together to drop those duplicates.
+A replay executes workflow code again, including any spans that the code creates. `Tracer.enter` and
+`_UserSpanProcessor` work together to drop those duplicates.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _W3C = TraceContextTextMapPropagator()
 _errors = ErrorLog()
 
 
-class _Code(NamedTuple):
+class _TracedCode(NamedTuple):
     """What `Tracer.enter` has set for the workflow or step code that is executing.
 
     Attributes:
@@ -43,7 +43,7 @@ class _Code(NamedTuple):
     is_repeating: Callable[[], bool] | None
 
 
-_code: ContextVar[_Code | None] = ContextVar("osprotocol_traced_code", default=None)
+_traced_code: ContextVar[_TracedCode | None] = ContextVar("osprotocol_traced_code", default=None)
 
 
 class Span:
@@ -81,13 +81,13 @@ class Tracer:
         with _errors.guard("cannot use the tracer provider"):
             self._tracer = provider.get_tracer(_SCOPE, __version__)
             if hasattr(provider, "add_span_processor"):
-                provider.add_span_processor(_UserSpans())
+                provider.add_span_processor(_UserSpanProcessor())
         self.is_enabled = not isinstance(self._tracer, trace.NoOpTracer)
 
     @property
     def current_attributes(self) -> Attributes:
         """The attributes that were passed to `enter` for the code that is executing."""
-        code = _code.get()
+        code = _traced_code.get()
         return {} if code is None else code.attributes
 
     def current_context(self) -> str | None:
@@ -130,10 +130,10 @@ class Tracer:
         """Make `parent` the current span, so that the spans that workflow or step code starts become its children.
 
         This sets context variables and never resets them, so call it in that code's own `contextvars.Context`. See
-        `_Code` for the other arguments.
+        `_TracedCode` for the other arguments.
         """
         contexts.attach(trace.set_span_in_context(parent.span if isinstance(parent, Span) else _span_of(parent)))
-        _code.set(_Code(attributes, is_repeating))
+        _traced_code.set(_TracedCode(attributes, is_repeating))
 
     def flush(self) -> Future[None]:
         """Export the provider's buffered spans, and return a future that is done afterward.
@@ -155,7 +155,7 @@ class Tracer:
         return done
 
 
-class _UserSpans:
+class _UserSpanProcessor:
     """A span processor that adds the run's attributes to spans started by user code, and drops them during a replay.
 
     The SDK has no way to drop a span once its sampler has decided. So a replayed span gets an `end` that does nothing,
@@ -164,7 +164,7 @@ class _UserSpans:
     """
 
     def on_start(self, span: Any, parent_context: contexts.Context | None = None) -> None:
-        code = _code.get()
+        code = _traced_code.get()
         if code is None or getattr(span.instrumentation_scope, "name", None) == _SCOPE:
             return
         if code.is_repeating is not None and code.is_repeating():
@@ -183,21 +183,21 @@ class _UserSpans:
     _on_ending = on_end = shutdown = _ignore
 
 
-_latest: Tracer | None = None
-_creating = threading.Lock()
+_cached_tracer: Tracer | None = None
+_creation_lock = threading.Lock()
 
 
 def global_tracer() -> Tracer | None:
     """Return the tracer of the global provider; None if that is missing or disabled."""
-    global _latest
+    global _cached_tracer
     provider = trace.get_tracer_provider()
     if isinstance(provider, trace.ProxyTracerProvider):
         return None
-    if _latest is None or _latest.provider is not provider:
-        with _creating:
-            if _latest is None or _latest.provider is not provider:
-                _latest = Tracer(provider)
-    return _latest if _latest.is_enabled else None
+    if _cached_tracer is None or _cached_tracer.provider is not provider:
+        with _creation_lock:
+            if _cached_tracer is None or _cached_tracer.provider is not provider:
+                _cached_tracer = Tracer(provider)
+    return _cached_tracer if _cached_tracer.is_enabled else None
 
 
 def _text_of(span: trace.Span) -> str | None:

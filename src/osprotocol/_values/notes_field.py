@@ -9,8 +9,8 @@ metadata, under the JSON Pointer of that value:
 METADATA is the deflated notes. ORDER follows only if a note depends on the order of keys. For each object in the value,
 outermost first, it has the rank of each key among the sorted keys, as deflated 32-bit numbers. Both parts are base64.
 
-The sender calls `with_notes`, and the receiver `metadata_in`; both `_http/calls.py` and `server/http/responses.py` do
-each. A response may also have *named* entries, which are not type metadata; see `without_named_notes`.
+The sender calls `with_notes`, and the receiver `metadata_in`; both `_http/transport.py` and `server/http/responses.py`
+do each. A response may also have *named* entries, which are not type metadata; see `without_named_notes`.
 
 An entry is made from the text that is sent, so it reveals nothing that the body does not. The receiver turns it back
 into whitespace, so a sender can do nothing with an entry that it could not do without one.

@@ -2,7 +2,7 @@
 
 Steps and tool calls do not correspond one to one. Middleware may try a call several times, each *try* as a new step,
 and a LangGraph node or a Claude session makes many calls in a single step. So each call has a `CallRecord`, which is
-stored in the journal as a marker (`CallStorage` in `_runtime/adapters.py`). `Response` holds the records for one
+stored in the journal as a marker (`CallStorage` in `_runtime/adapters.py`). `ResponseCalls` holds the records for one
 response of a model.
 
 A *guard* is the user's middleware, hook or guardrail around a call (`_guards.py`). A *verdict* is the policy's rule
@@ -31,10 +31,10 @@ BLOCKED = "A guard blocked the call. It was not executed."
 """The result that the model gets for a blocked call, if the guard has given no reason."""
 
 
-def whole_key(stored: str, prefix: str) -> str:
+def complete_key(stored: str, prefix: str) -> str:
     """Return a complete idempotency key, given a stored key that may lack its run's `key_prefix`.
 
-    A key without its prefix begins with a colon; see `CallRecord.keep_key`.
+    A key without its prefix begins with a colon; see `CallRecord.store_key`.
     """
     return prefix + stored if stored.startswith(":") else stored
 
@@ -59,16 +59,16 @@ class CallRecord:
             change to this dict is stored by the next `update` or `commit`.
         decisions: the decisions about the call in this pass, by a digest of its tool and arguments, so that further
             tries do not ask people again. They are not stored.
-        _root: the prefix of the run's idempotency keys.
-        _tries: the number of tries in this pass, by a digest of their tool and arguments, oldest first.
-        _passages: how often the call has gone through each stage of guards in this pass.
+        _key_prefix: the prefix of the run's idempotency keys.
+        _try_counts: the number of tries in this pass, by a digest of their tool and arguments, oldest first.
+        _passage_counts: how often the call has gone through each stage of guards in this pass.
     """
 
     def __init__(self, storage: CallStorage | None = None) -> None:
         self._storage = storage
         self.decisions: dict[str, Any] = {}
-        self._root = "" if storage is None else key_prefix()
-        self._tries, self._passages = Counter[str](), Counter[str]()
+        self._key_prefix = "" if storage is None else key_prefix()
+        self._try_counts, self._passage_counts = Counter[str](), Counter[str]()
         self.fields: dict[str, Any] = {} if storage is None else storage.load()
 
     @classmethod
@@ -109,20 +109,20 @@ class CallRecord:
     def key(self) -> str | None:
         """The call's idempotency key, or None if the call has not begun."""
         key: str | None = self.fields.get("key")
-        return key and whole_key(key, self._root)
+        return key and complete_key(key, self._key_prefix)
 
     @property
-    def is_asked_again(self) -> bool:
+    def may_have_own_approval(self) -> bool:
         """Old releases only: whether the journal may have a separate approval for the call's next try.
 
         Release 0.3.0 asked about each try and stored no key. If a newer release has continued such a call, the field
         ``asked_tries`` says how many tries there were by then.
         """
-        return self.key is None or self._tries.total() < self.fields.get("asked_tries", 0)
+        return self.key is None or self._try_counts.total() < self.fields.get("asked_tries", 0)
 
-    def keep_key(self, key: str) -> None:
+    def store_key(self, key: str) -> None:
         """Store the call's idempotency key. The run's prefix is left out, because a fork has another one."""
-        self.update(key=key.removeprefix(self._root))
+        self.update(key=key.removeprefix(self._key_prefix))
 
     def next_try(self, tool: str, arguments: Any) -> Callable[[], None]:
         """Count a new try of the call, and return a function that the try's step must call first.
@@ -134,15 +134,15 @@ class CallRecord:
         - A try with another tool or other arguments has another effect, so it gets the stored key plus a digest.
         """
         digest = digest_of_arguments(tool, arguments)
-        self._tries[digest] += 1
-        is_first, is_original = self._tries[digest] == 1, next(iter(self._tries)) == digest
+        self._try_counts[digest] += 1
+        is_first, is_original = self._try_counts[digest] == 1, next(iter(self._try_counts)) == digest
 
         def enter() -> None:
             step = agent_step()
             # Old releases only: a later try finds no key if 0.3.0 made the earlier ones, each with its own key.
             if is_original and (is_first or self.key is None):
-                self.fields |= {} if is_first else {"asked_tries": self._tries.total()}
-                self.keep_key(step.idempotency_key)
+                self.fields |= {} if is_first else {"asked_tries": self._try_counts.total()}
+                self.store_key(step.idempotency_key)
             elif (key := self.key) is not None:
                 step.use_keys(lambda: key if is_original else f"{key}:{digest}")
 
@@ -154,8 +154,8 @@ class CallRecord:
         The name is, for example, ``input 2``, or ``2`` for an empty `stage`. A call goes through its guards again after
         an approval or an interrupt.
         """
-        self._passages[stage] += 1
-        return f"{stage} {self._passages[stage]}".lstrip()
+        self._passage_counts[stage] += 1
+        return f"{stage} {self._passage_counts[stage]}".lstrip()
 
     def update(self, **fields: Any) -> None:
         """Add fields and save the record without waiting. It becomes durable with the run's next write."""
@@ -185,7 +185,7 @@ class CallRecord:
         return done
 
 
-class Response:
+class ResponseCalls:
     """The records of the tool calls in one response of a model, for an agent in `ctx.host`.
 
     The records are created at once, in the model's order, so they do not depend on the order in which the framework
@@ -198,15 +198,15 @@ class Response:
     Attributes:
         parallel: executes the calls. If one fails, it holds the error back until the running steps of the others have
             ended, because the framework would cancel them.
-        _waiting: a pair of call and record for each call that has not been taken.
+        _untaken: a pair of call and record for each call that has not been taken.
     """
 
     def __init__(self, name: object = None, calls: Iterable[ModelToolCall] = ()) -> None:
         self._name = name
         self.parallel = ParallelCalls()
-        self._waiting = [(call, self._record(index, call)) for index, call in enumerate(calls)]
+        self._untaken = [(call, self._create_record(index, call)) for index, call in enumerate(calls)]
 
-    def _record(self, index: int | None, call: ModelToolCall) -> CallRecord:
+    def _create_record(self, index: int | None, call: ModelToolCall) -> CallRecord:
         """Create the record of a call. `index` is None for a call that is not in the model's response."""
         return CallRecord.in_code([self._name, call.id], index, call.tool, call.arguments)
 
@@ -217,21 +217,21 @@ class Response:
         made the call up, a new record is created.
         """
         # Each pair is (call, record), and ``[:2]`` of a call is its id and its tool.
-        candidates = [pair for pair in self._waiting if pair[0][:2] == call[:2]]
+        candidates = [pair for pair in self._untaken if pair[0][:2] == call[:2]]
         if not candidates:
-            self._waiting += (candidates := [(call, self._record(None, call))])
+            self._untaken += (candidates := [(call, self._create_record(None, call))])
         # Prefer a call whose arguments are equal too, or else take the first.
         return min(candidates, key=lambda pair: pair[0] != call)[1]
 
     def take(self, call: ModelToolCall) -> CallRecord:
         """Return and remove the record of a call that begins, so that an identical call gets another record."""
         record = self.find(call)
-        self._waiting = [pair for pair in self._waiting if pair[1] is not record]
+        self._untaken = [pair for pair in self._untaken if pair[1] is not record]
         return record
 
     def put_back(self, call: ModelToolCall, record: CallRecord) -> None:
         """Return a record to the response, because its call will begin again after people have answered."""
-        self._waiting.append((call, record))
+        self._untaken.append((call, record))
 
     def block_all_but(self, calls: Iterable[ModelToolCall]) -> None:
         """Mark the calls that are missing from `calls` as blocked, because a guard has removed them.
@@ -243,7 +243,7 @@ class Response:
         # During a replay, store nothing: an earlier pass has come this far, and its guards may have decided otherwise.
         if run is None or run.has_more_to_replay:
             return
-        for call, record in self._waiting:
+        for call, record in self._untaken:
             if call[:2] not in ids_and_tools and not record.fields:
                 record.update(blocked=BLOCKED)
 

@@ -1,9 +1,9 @@
 """Decides whether an agent may make a tool call, and words the decision for the model.
 
 A *policy* maps each call to a *rule*: `Allow`, `Ask` or `Deny` (`policy.py`). It is either a mapping, whose keys are
-tool names or patterns, or a function. An adapter first finds the current rule, and makes a `Verdict` of it
-(`_verdicts.py`), which keeps the rule that the call got in an earlier pass. It then calls `decide` or `outcome_of`,
-which ask people if necessary and return an `Outcome`.
+tool names or patterns, or a function. An adapter first finds the current rule, and makes a `CallVerdict` of it
+(`_verdicts.py`), which keeps the rule that the call got in an earlier pass. It then calls `decide` or `apply_verdict`,
+which ask people if necessary and return an `CallDecision`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from osprotocol._lifecycle.schema import problems_of_schema
 from osprotocol._runtime.adapters import NextCall, current_host
 from osprotocol.agents._hosted import workflow_context
-from osprotocol.agents._verdicts import History, Verdict
+from osprotocol.agents._verdicts import CallHistory, CallVerdict
 from osprotocol.agents.consent import Decision, _apply, _rejection_notice, ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, _restrictions, _rule_in, names, rule_for
 
@@ -22,7 +22,7 @@ ALLOW_ALL: Policy = {"*": Allow()}
 """The policy that applies if the user has given none."""
 
 
-class Outcome(NamedTuple):
+class CallDecision(NamedTuple):
     """The decision about a tool call, with the text that explains it to the model.
 
     Attributes:
@@ -41,7 +41,7 @@ class Outcome(NamedTuple):
     was_asked: bool = False
 
 
-def may_hold(policy: Policy, tool: str) -> bool:
+def may_restrict(policy: Policy, tool: str) -> bool:
     """Return whether a policy might deny a new call of a tool, or require an approval for it."""
     return callable(policy) or not isinstance(rule_for(policy, tool, {}), Allow)
 
@@ -72,7 +72,7 @@ def current_rule(policy: Policy, tool: str, arguments: dict[str, Any], *, is_gua
     return Ask() if is_guarded and isinstance(rule, Allow) and not names(policy, tool, arguments) else rule
 
 
-async def decide(verdict: Verdict, key: str, schema: Mapping[str, Any] | None) -> Outcome | None:
+async def decide(verdict: CallVerdict, key: str, schema: Mapping[str, Any] | None) -> CallDecision | None:
     """Decide about a call of a hosted agent, asking people if the verdict requires it.
 
     Args:
@@ -91,23 +91,25 @@ async def decide(verdict: Verdict, key: str, schema: Mapping[str, Any] | None) -
     async def ask_people(rule: Ask) -> Decision:
         assert ctx is not None
         edit = None if schema is None or problems_of_schema(schema) else schema
-        return await ctx.host(ask(ctx, rule, verdict.tool, dict(verdict.arguments), edit, _is_lenient), key=key)
+        return await ctx.host(
+            ask(ctx, rule, verdict.tool, dict(verdict.arguments), edit, _asks_despite_invalid_arguments), key=key
+        )
 
-    return None if ctx is None and isinstance(verdict.rule, Ask) else await outcome_of(verdict, ask_people)
+    return None if ctx is None and isinstance(verdict.rule, Ask) else await apply_verdict(verdict, ask_people)
 
 
-async def outcome_of(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Outcome:
+async def apply_verdict(verdict: CallVerdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> CallDecision:
     """Apply a verdict, and return the decision with its notice for the model. `ask_people` is called for an `Ask`."""
     decision = await _apply(verdict, ask_people)
     notice = decision.reason
     # Old releases only: if a release up to 0.2.0 has delivered the decision, later records contain its wording, which
     # was the bare reason.
-    if not verdict.is_from_release:
+    if not verdict.is_from_old_release:
         if decision.allowed and decision.arguments != verdict.arguments:
             notice = edit_notice(decision.by, decision.arguments)
         elif not decision.allowed:
             notice = _rejection_notice(decision)
-    return Outcome(decision.allowed, decision.arguments, notice, decision.by, isinstance(verdict.rule, Ask))
+    return CallDecision(decision.allowed, decision.arguments, notice, decision.by, isinstance(verdict.rule, Ask))
 
 
 def edit_notice(by: tuple[str, ...], arguments: dict[str, Any]) -> str:
@@ -115,7 +117,7 @@ def edit_notice(by: tuple[str, ...], arguments: dict[str, Any]) -> str:
     return f"{', '.join(by)} changed the arguments of this call to {arguments}.\n\n"
 
 
-def stop_if_removed(tool: str, arguments: dict[str, Any], history: History) -> None:
+def stop_if_removed(tool: str, arguments: dict[str, Any], history: CallHistory) -> None:
     """Stop the run if the journal has this call of a tool that the agent no longer has.
 
     Call this only for an unknown tool. If the journal has no such call, for example because the model has made the name
@@ -134,7 +136,7 @@ def stop_if_removed(tool: str, arguments: dict[str, Any], history: History) -> N
         records[0].stop_for_missing_tool(tool, text)
 
 
-def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
+def _asks_despite_invalid_arguments(question: str, payload: dict[str, Any]) -> bool:
     """Return whether to ask people about a call although its arguments do not fit the tool's schema.
 
     Old releases only: the answer is False if 0.1 (commit 62416b8) made the call. That release denied such a call

@@ -45,11 +45,11 @@ from osprotocol.protocol.retry import Retry, RetryDict
 from osprotocol.protocol.timeout import Timeout, TimeoutDict
 from osprotocol.workflow import OwnCode, StepDefinition, Workflow, running
 
-_NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
+_INVALID_NAME_CHARACTERS = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
 """Matches the characters that a step's name may not contain, or may not begin with."""
-_DIGEST = 8
+_DIGEST_LENGTH = 8
 """The number of hexadecimal digits that `step_name` appends to a name that it had to change."""
-_WARNS = "_osprotocol_warns"
+_ORIGINAL_METHOD_ATTRIBUTE = "_osprotocol_warns"
 """The attribute in which a wrapper from `warn_of_calls` keeps the original method."""
 INTERRUPTED = "interrupted, outcome unknown"
 """The result of a tool call that had not ended when its turn was stopped."""
@@ -76,12 +76,12 @@ def settings_of(tools: Mapping[str, StepSettings], name: str, function: object =
     """Return the step options for the tool `name`, whose Python function is `function`.
 
     `tools` has the user's options by tool name, where ``*`` stands for all other tools. They override the options that
-    the function declares; see `with_declared`.
+    the function declares; see `with_declared_options`.
     """
-    return with_declared(tools.get(name, tools.get("*", StepSettings())), function)
+    return with_declared_options(tools.get(name, tools.get("*", StepSettings())), function)
 
 
-def with_declared(settings: StepSettings, function: object) -> StepSettings:
+def with_declared_options(settings: StepSettings, function: object) -> StepSettings:
     """Return a copy of `settings`, completed with the options of `function` if that is a `@step` with a limit.
 
     The options of a `@step` without a limit are ignored. Earlier releases treated it as a plain function, and programs
@@ -172,7 +172,7 @@ def warn_of_calls(owner: Any, name: str, text: str) -> None:
     The method otherwise works as before. Nothing happens if it is missing, is already patched, or cannot be replaced.
     """
     method = getattr(owner, name, None)
-    if not inspect.isroutine(method) or hasattr(method, _WARNS):
+    if not inspect.isroutine(method) or hasattr(method, _ORIGINAL_METHOD_ATTRIBUTE):
         return
 
     def call(*args: Any, **options: Any) -> Any:
@@ -183,14 +183,14 @@ def warn_of_calls(owner: Any, name: str, text: str) -> None:
         return await call(*args, **options)
 
     wrapper = wraps(method)(async_call if inspect.iscoroutinefunction(method) else call)
-    vars(wrapper)[_WARNS] = method
+    vars(wrapper)[_ORIGINAL_METHOD_ATTRIBUTE] = method
     with suppress(AttributeError, ValueError):  # the object is frozen
         setattr(owner, name, wrapper)
 
 
 def without_warning(method: Any) -> Any:
     """Return the original of a method that `warn_of_calls` has patched, or else the method itself."""
-    return getattr(method, _WARNS, method)
+    return getattr(method, _ORIGINAL_METHOD_ATTRIBUTE, method)
 
 
 @contextmanager
@@ -224,7 +224,7 @@ async def wait_for_exposed() -> None:
         await host.wait_for_exposed()
 
 
-def label_of(kind: str, content: Any, proposed: str) -> str:
+def stable_label(kind: str, content: Any, proposed: str) -> str:
     """Return the label that something had in earlier passes, or `proposed` if it is new.
 
     This keeps a random id, such as that of an agent's run, stable on replay. The thing is recognized by its `kind` and
@@ -281,7 +281,7 @@ def takes_new_path(place: Any, *, is_recorded: bool = False) -> bool:
     return host is None or host.takes_new_path(place, is_recorded=is_recorded)
 
 
-def keeps_stopped_turn(name: str, call: object) -> bool:
+def should_save_stopped_turn(name: str, call: object) -> bool:
     """Return whether a cancelled agent should make the step that saves its unfinished conversation.
 
     The answer is False outside hosted code, and if the `CancelledError` only means that this pass is over. It is also
@@ -309,7 +309,7 @@ def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str,
         call: see `as_step`.
         others: the beginnings of the suffixes that belong to other kinds of steps.
     """
-    host, prefix = _host(), _NOT_IN_A_NAME.sub("_", f"{name}.")
+    host, prefix = _host(), _INVALID_NAME_CHARACTERS.sub("_", f"{name}.")
     if host is None:
         return name
     past_names = host.past_names
@@ -329,7 +329,7 @@ def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str,
     return name_by_event[min(name_by_event)] if name_by_event else name
 
 
-def is_hosted_recorded(key: str | None) -> bool:
+def is_host_recorded(key: str | None) -> bool:
     """Return whether the journal has any record of the next nested `ctx.host` with this key."""
     host = _host()
     return host is not None and host.has_record(NextCall.of_host(key))
@@ -361,11 +361,11 @@ def step_name(name: str) -> str:
     A name that is too long or has invalid characters is cleaned up and gets a digest of the original, so that different
     names stay different. For example, ``my tool`` becomes ``my_tool-`` and eight hexadecimal digits.
     """
-    cleaned = name if is_stopped_turn_name(name) else _NOT_IN_A_NAME.sub("_", name)
+    cleaned = name if is_stopped_turn_name(name) else _INVALID_NAME_CHARACTERS.sub("_", name)
     if cleaned == name and len(name) <= limits.NAME_CHARACTERS:
         return name
-    digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST]
-    return f"{cleaned[: limits.NAME_CHARACTERS - _DIGEST - 1]}-{digest}"
+    digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST_LENGTH]
+    return f"{cleaned[: limits.NAME_CHARACTERS - _DIGEST_LENGTH - 1]}-{digest}"
 
 
 async def as_step(

@@ -49,9 +49,9 @@ class UserCall(NamedTuple):
 
 def key_of_call(key_of: Callable[..., Any], call: UserCall) -> Any:
     """Call the key function `key_of` with the arguments of a call, and return the key."""
-    arguments = _Arguments(call)
+    arguments = _BoundArguments(call)
     try:
-        return _call_with(key_of, arguments)
+        return _call_key_function(key_of, arguments)
     except Exception:
         if arguments.are_valid:
             raise
@@ -59,7 +59,7 @@ def key_of_call(key_of: Callable[..., Any], call: UserCall) -> Any:
         return _KEY_OF_INVALID_CALLS
 
 
-class _Arguments:
+class _BoundArguments:
     """The arguments that the user's function will receive for a call.
 
     Attributes:
@@ -76,7 +76,7 @@ class _Arguments:
         self._required = (call.schema or {}).get("required", ())
         self.are_valid = True
 
-        parameters = [] if call.function is None else _named(parameters_of(call.function))
+        parameters = [] if call.function is None else _named_parameters(parameters_of(call.function))
         positional = (parameter.name for parameter in parameters if parameter.kind in _POSITIONAL)
         passed_by_name = dict(zip(positional, call.args, strict=False)) | self._with_schema_defaults()
         if call.function is not None:
@@ -132,12 +132,12 @@ class _Arguments:
         return [value for value in injected.values() if wanted_type in type(value).__mro__]
 
 
-def _named(parameters: list[Parameter]) -> list[Parameter]:
+def _named_parameters(parameters: list[Parameter]) -> list[Parameter]:
     """Return the parameters other than ``*args`` and ``**kwargs``."""
     return [parameter for parameter in parameters if parameter.kind not in _VARIADIC]
 
 
-def _call_with(key_of: Callable[..., Any], arguments: _Arguments) -> Any:
+def _call_key_function(key_of: Callable[..., Any], arguments: _BoundArguments) -> Any:
     """Call a key function with the arguments that its signature asks for.
 
     For a tool ``pay(ctx, customer, amount)`` whose ``ctx`` is injected:
@@ -148,7 +148,7 @@ def _call_with(key_of: Callable[..., Any], arguments: _Arguments) -> Any:
     - ``lambda x, c, a: ...`` and ``lambda *args: ...`` have room for all arguments, so they also get ``ctx``.
     """
     parameters, by_name = parameters_of(key_of), arguments.by_name
-    named, kinds = _named(parameters), {parameter.kind for parameter in parameters}
+    named, kinds = _named_parameters(parameters), {parameter.kind for parameter in parameters}
     knows_names = all(parameter.name in by_name or parameter.default is not parameter.empty for parameter in named)
     is_only_variadic = not named and Parameter.VAR_POSITIONAL in kinds
     if parameters and knows_names and not is_only_variadic:

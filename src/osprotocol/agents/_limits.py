@@ -106,7 +106,7 @@ def require_held_limit(subject: str, limit: Limit | None) -> None:
     _fail(WorkflowDefinitionError(subject, f"its limit cannot apply inside step {step.name!r}; {advice}"))
 
 
-def refuse_limit(tool: str, limit: Limit | None, reason: str) -> None:
+def reject_limit(tool: str, limit: Limit | None, reason: str) -> None:
     """Fail the run if a tool that is not a step has a limit. `reason` tells the user why it is not a step."""
     if limit is not None:
         problem = f"it cannot have a limit, because it is not a step: {reason}; limit the steps that it makes"

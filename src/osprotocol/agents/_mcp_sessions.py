@@ -2,7 +2,7 @@
 
 A server may keep state for each session, such as a login. After a restart, the client has a new session, and the replay
 skips the tool calls that set up the old one. To notice that, the run stores which servers and sessions it has used.
-Adapters execute each tool through `call_on`, and call `note_finished_call` after the tool's step.
+Adapters execute each tool through `call_checking_session`, and call `note_finished_call` after the tool's step.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ class McpServer(NamedTuple):
     find_session: Callable[[], Any]
 
 
-class _UsedEarlier(dict[str, bool]):
+class _EarlierUseByServer(dict[str, bool]):
     """Whether an earlier pass has called a server, by the name of each server that this pass has encountered."""
 
 
-async def call_on(server: McpServer | None, body: Callable[[], Awaitable[T]]) -> T:
+async def call_checking_session(server: McpServer | None, body: Callable[[], Awaitable[T]]) -> T:
     """Execute a tool inside its step, and warn if its session is new. `server` is None for a tool without MCP.
 
     The session is checked afterward, because some clients connect only during the call.
@@ -50,10 +50,10 @@ def note_finished_call(server: McpServer | None) -> None:
     """Old releases only: note that a tool's step has ended, whether it was executed or replayed.
 
     Releases up to 0.4.0 did not store which servers they used, so only a replayed step shows it. An executed step has
-    already made its entry through `call_on`, and that entry is kept.
+    already made its entry through `call_checking_session`, and that entry is kept.
     """
     if server is not None:
-        this_run().local(_UsedEarlier).setdefault(server.name, True)
+        this_run().local(_EarlierUseByServer).setdefault(server.name, True)
 
 
 def warn_of_new_session(server: str) -> None:
@@ -67,7 +67,7 @@ def warn_of_new_session(server: str) -> None:
 
 def _note_session(server: McpServer) -> None:
     """Record the server's current session, and warn if it is new and an earlier pass has used the server."""
-    used_earlier = this_run().local(_UsedEarlier)
+    used_earlier = this_run().local(_EarlierUseByServer)
     if server.name not in used_earlier:
         used_earlier[server.name] = not _record_first_use(server.name, None)
     session = server.find_session()

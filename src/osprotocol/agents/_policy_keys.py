@@ -26,7 +26,7 @@ _SEPARATORS = re.compile(r"[()|,^$]")
 _FIRST_WORD = re.compile(r"^[^\s:\[{]*")
 
 
-class Key(NamedTuple):
+class PolicyKey(NamedTuple):
     """A parsed key of a policy.
 
     Attributes:
@@ -47,15 +47,15 @@ class Key(NamedTuple):
 
     def matches(self, tool: str) -> bool:
         """Return whether the key applies to every call of a tool."""
-        return _fits(tool, self.pattern)
+        return _matches_pattern(tool, self.pattern)
 
     def mentions(self, tool: str) -> bool:
         """Return whether the key seems to be meant for a tool, in an unsupported syntax."""
-        return any(_fits(tool, pattern) for pattern in self.mentioned)
+        return any(_matches_pattern(tool, pattern) for pattern in self.mentioned)
 
 
 @lru_cache(maxsize=1024)
-def read_key(key: object) -> Key:
+def parse_key(key: object) -> PolicyKey:
     """Parse a key of a policy. A key that is not a string matches no tool.
 
     Examples:
@@ -66,21 +66,21 @@ def read_key(key: object) -> Key:
         ``Notebook.*`` matches ``Notebook.edit``, and mentions ``NotebookEdit``.
     """
     if not isinstance(key, str):
-        return Key("")
+        return PolicyKey("")
     if not _FOREIGN_SYNTAX.search(key):
         # In "Bash:rm*", the tool is the part before the colon. In "*:delete", that part is a namespace.
         tool = key.partition(":")[0]
         guess = key.replace(".*", "*") if "*" in tool else tool  # "Notebook.*" may be meant as a regular expression.
-        return Key(_pattern_of(key), () if guess == key else (guess,))
+        return PolicyKey(_pattern_of(key), () if guess == key else (guess,))
     # Reduce the key to a list of tool patterns: "Bash(rm:*)|db_.*" yields "Bash" and "db_*".
     without_arguments = _ARGUMENTS.sub(",", _REGEX_PART.sub("*", key))
     tools = [tool.strip() for tool in _SEPARATORS.split(without_arguments)]
     # In "Bash rm *", the tool is the first word.
     first_words = [word for tool in tools for word in _FIRST_WORD.findall(tool) if word != "*"]
-    return Key(key, tuple(map(_pattern_of, tools + first_words)), has_foreign_syntax=True)
+    return PolicyKey(key, tuple(map(_pattern_of, tools + first_words)), has_foreign_syntax=True)
 
 
-def _fits(tool: str, pattern: str) -> bool:
+def _matches_pattern(tool: str, pattern: str) -> bool:
     """Return whether a tool's name matches a pattern. The wildcards of `fnmatch` other than ``*`` are escaped."""
     return fnmatchcase(tool, pattern.replace("[", "[[]").replace("?", "[?]"))
 

@@ -21,7 +21,7 @@ Stream = bool | Literal["events"]
 """The `stream` option of an adapter: False sends nothing, True sends text, and ``"events"`` adds tool calls and
 results."""
 EVENTS: Final = "events"
-_CHARACTERS = 65_536
+_MAX_TEXT_CHARACTERS = 65_536
 """The length at which the text of a result, or of unusable arguments, is cut off."""
 
 
@@ -34,8 +34,8 @@ def call_part(id: str, tool: str, arguments: Any) -> bytes:
     with suppress(ValueError, TypeError, InvalidValueError, LimitExceededError):
         parsed = from_json(arguments) if arguments and isinstance(arguments, str) else arguments or {}
         if isinstance(parsed, dict):
-            return as_part(part | {"arguments": parsed})
-    return as_part(part | {"arguments": {"input": _text_of(arguments)}})
+            return encode_part(part | {"arguments": parsed})
+    return encode_part(part | {"arguments": {"input": _text_of(arguments)}})
 
 
 def result_part(id: str, tool: str, result: Any) -> bytes:
@@ -43,10 +43,10 @@ def result_part(id: str, tool: str, result: Any) -> bytes:
 
     This must not fail for any result, because the tool has already had its effect.
     """
-    return as_part({"type": "tool_result", "id": id, "tool": tool, "result": _text_of(result)})
+    return encode_part({"type": "tool_result", "id": id, "tool": tool, "result": _text_of(result)})
 
 
-def as_part(data: Any) -> bytes:
+def encode_part(data: Any) -> bytes:
     """Encode a text or other data as a part."""
     # The second argument names the value in error messages. The third says that the JSON is only for display.
     return dump_untyped(data, "what an agent streams", "shown").encode()
@@ -80,4 +80,4 @@ def _text_of(value: Any) -> str:
     except ValueError:
         text = str(value)
     # Encoding replaces lone surrogates, which are not valid in UTF-8.
-    return text[:_CHARACTERS].encode(errors="replace").decode() + "…" * (len(text) > _CHARACTERS)
+    return text[:_MAX_TEXT_CHARACTERS].encode(errors="replace").decode() + "…" * (len(text) > _MAX_TEXT_CHARACTERS)

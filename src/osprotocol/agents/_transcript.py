@@ -20,13 +20,13 @@ from osprotocol._runtime.adapters import PastOperation, as_agent_step, workflow_
 from osprotocol._values.json import decode
 from osprotocol.agents._calls import ModelToolCall
 from osprotocol.agents._hosted import is_replaying, running_step, step_name
-from osprotocol.agents._streaming import EVENTS, Stream, as_part, call_part, result_part, send_final
+from osprotocol.agents._streaming import EVENTS, Stream, call_part, encode_part, result_part, send_final
 
-_PART_CHARACTERS = 65_536
+_MAX_PART_CHARACTERS = 65_536
 """The most text in one part when a whole message is sent at once."""
 
 
-class Said(NamedTuple):
+class StreamedMessage(NamedTuple):
     """The text and the tool calls of a model's message. An empty instance stands for no message."""
 
     text: str = ""
@@ -43,7 +43,7 @@ class Draft:
         has_events: whether tool calls are streamed, in addition to text.
         pieces: the pieces of text so far.
         calls: the tool calls that were streamed, each with its encoded part.
-        answered: the indexes in `calls` of the calls whose results were streamed too.
+        answered_indexes: the indexes in `calls` of the calls whose results were streamed too.
     """
 
     def __init__(self, stream: Stream, ref: tuple[str, str]) -> None:
@@ -54,12 +54,12 @@ class Draft:
         self.ref = ref if self._sender is None else (self._sender.name, self._sender.position)
         self.pieces: list[str] = []
         self.calls: list[tuple[ModelToolCall, bytes]] = []
-        self.answered: set[int] = set()
+        self.answered_indexes: set[int] = set()
 
     def write(self, text: str) -> None:
         """Append a piece of text to the draft and stream it. Call this only in the draft's step."""
         self.pieces.append(text)
-        self.send(as_part(text))
+        self.send(encode_part(text))
 
     def send(self, part: bytes) -> None:
         """Stream an encoded part. Call this only in the draft's step."""
@@ -73,12 +73,12 @@ class Draft:
         if self._sender is not None:
             self._sender.withdraw(self)
 
-    def shows(self, message: Said) -> bool:
+    def shows(self, message: StreamedMessage) -> bool:
         """Return whether readers have received exactly this message."""
         calls = [call_part(*call) for call in message.calls if self.has_events]
         return self.text == message.text and calls == [part for _, part in self.calls]
 
-    def assume(self, message: Said) -> None:
+    def set_content(self, message: StreamedMessage) -> None:
         """Set the draft's content to a message, without sending anything."""
         self.pieces, self.calls = (
             [message.text],
@@ -98,7 +98,10 @@ class Draft:
     def parts(self, *, with_text: bool = True) -> list[bytes]:
         """Return the encoded parts of the whole draft: its text, unless `with_text` is false, and then its calls."""
         text = self.text * with_text
-        pieces = [as_part(text[start : start + _PART_CHARACTERS]) for start in range(0, len(text), _PART_CHARACTERS)]
+        pieces = [
+            encode_part(text[start : start + _MAX_PART_CHARACTERS])
+            for start in range(0, len(text), _MAX_PART_CHARACTERS)
+        ]
         return pieces + [part for _, part in self.calls]
 
 
@@ -115,12 +118,12 @@ class Transcript:
     def __init__(self, stream: Stream = False, agent: str = "") -> None:
         self.stream, self.agent = stream, agent
         self.unsettled: list[Draft] = []
-        self._by_ref: dict[tuple[str, str], list[Draft]] = {}
+        self._drafts_by_ref: dict[tuple[str, str], list[Draft]] = {}
         """The drafts under each ref. A step has several if it makes several requests, for example to fallback
         models."""
-        self._open: list[Draft] = []
+        self._awaiting_results: list[Draft] = []
         """The drafts with calls whose results have yet to be streamed, oldest first."""
-        self._ids: set[str] = set()
+        self._call_ids: set[str] = set()
         """The ids of the tool calls in all messages so far."""
 
     def draft(self, ref: tuple[str, str] = ("", ""), into: list[Draft] | None = None) -> Draft:
@@ -131,7 +134,7 @@ class Transcript:
             into: the list to append the draft to. Default: `unsettled`.
         """
         draft, drafts = Draft(self.stream, ref), self.unsettled if into is None else into
-        same_ref_drafts = self._by_ref.setdefault(draft.ref, [])
+        same_ref_drafts = self._drafts_by_ref.setdefault(draft.ref, [])
         # This is a new try of the step, and readers have discarded the parts of the earlier try.
         if same_ref_drafts and same_ref_drafts[-1].step is not draft.step:
             drafts[:] = [other for other in drafts if other not in same_ref_drafts]
@@ -146,25 +149,25 @@ class Transcript:
         The pass that executed the step has already streamed the results of all earlier calls, so they are marked as
         sent.
         """
-        while self._open:
-            earlier = self._open.pop()
-            earlier.answered.update(range(len(earlier.calls)))
+        while self._awaiting_results:
+            earlier = self._awaiting_results.pop()
+            earlier.answered_indexes.update(range(len(earlier.calls)))
         return self.draft((record.name, record.position), into)
 
     def fail(self, draft: Draft) -> None:
         """Withdraw the draft of a model request that has failed."""
-        self.revise(draft, Said())
+        self.revise(draft, StreamedMessage())
 
-    def revise(self, draft: Draft, message: Said, *, is_sent: bool = False) -> None:
+    def revise(self, draft: Draft, message: StreamedMessage, *, is_sent: bool = False) -> None:
         """Make the stream show a message in place of a draft, sending only what is necessary.
 
         With `is_sent`, an earlier pass has already streamed the message, and only the draft's state is updated.
         """
         old_text, old_calls, is_shown = draft.text, draft.calls, draft.shows(message)
-        draft.assume(message)
-        self._ids.update(call.id for call in message.calls)
-        if len(draft.answered) < len(draft.calls) and draft not in self._open:
-            self._open.append(draft)
+        draft.set_content(message)
+        self._call_ids.update(call.id for call in message.calls)
+        if len(draft.answered_indexes) < len(draft.calls) and draft not in self._awaiting_results:
+            self._awaiting_results.append(draft)
         if is_sent or is_shown:
             return
         # Nothing has to be withdrawn if readers have no calls, and either no text or exactly the final text.
@@ -174,63 +177,73 @@ class Transcript:
                 draft.withdraw()
             for part in draft.parts(with_text=not (can_append and old_text)):
                 draft.send(part)
-        elif _is_new():
+        elif _is_first_time_here():
             # Outside the step, a single draft cannot be withdrawn. Send all drafts of the ref again, and replace the
             # earlier parts unless the step is known to have sent none.
-            parts = [part for sibling in self._by_ref[draft.ref] for part in sibling.parts()]
+            parts = [part for sibling in self._drafts_by_ref[draft.ref] for part in sibling.parts()]
             is_first_output = (
-                draft.step is not None and not (old_text or old_calls) and len(self._by_ref[draft.ref]) == 1
+                draft.step is not None and not (old_text or old_calls) and len(self._drafts_by_ref[draft.ref]) == 1
             )
             send_final(*draft.ref, parts, replaces=not is_first_output)
 
-    def settle(self, message: Said | None) -> None:
+    def settle(self, message: StreamedMessage | None) -> None:
         """Finalize the `unsettled` drafts: the last shows the conversation's message, and the others are withdrawn.
 
         Pass None if the conversation got no message, to withdraw all drafts.
         """
         drafts, self.unsettled = self.unsettled, []
         for draft in drafts:
-            self.revise(draft, message if message is not None and draft is drafts[-1] else Said())
+            self.revise(draft, message if message is not None and draft is drafts[-1] else StreamedMessage())
 
     def expect(self, call: ModelToolCall, ref: tuple[str, str]) -> None:
         """Register a call that may predate this transcript, so that `send_results` can stream its result."""
-        if call.id not in self._ids:
-            self.revise(Draft(self.stream, ref), Said(calls=[call]), is_sent=True)
+        if call.id not in self._call_ids:
+            self.revise(Draft(self.stream, ref), StreamedMessage(calls=[call]), is_sent=True)
 
     def skip_result(self, id: str | None) -> None:
         """Mark the result of the call with this id as sent. Release 0.3.0 sent results from the tool's own step."""
-        if (match := self._find(id)) is not None:
+        if (match := self._find_unanswered(id)) is not None:
             # The match is a draft and the call's index in it.
-            match[0].answered.add(match[1])
+            match[0].answered_indexes.add(match[1])
 
     def send_results(self, results: Iterable[tuple[str | None, Any]]) -> None:
         """Stream the results that readers lack, given pairs of a call id and a result. Other pairs are ignored."""
-        for call_id, result in results if self._open else ():
-            if (match := self._find(call_id)) is None:
+        for call_id, result in results if self._awaiting_results else ():
+            if (match := self._find_unanswered(call_id)) is None:
                 continue
             draft, index = match
-            draft.answered.add(index)
+            draft.answered_indexes.add(index)
             call = draft.calls[index][0]
             part, name = result_part(call.id, call.tool, result), f"{self.agent}.{call.tool}".removeprefix(".")
             if draft.is_running:
                 draft.send(part)
-            elif _is_new():
+            elif _is_first_time_here():
                 # The result gets its own key, so that it remains if the next model request fails.
                 send_final(step_name(name), f"{draft.ref[1]}/{index + 1}", [part])
-        self._open = [open_draft for open_draft in self._open if len(open_draft.answered) < len(open_draft.calls)]
+        self._awaiting_results = [
+            open_draft
+            for open_draft in self._awaiting_results
+            if len(open_draft.answered_indexes) < len(open_draft.calls)
+        ]
 
-    def _find(self, call_id: str | None) -> tuple[Draft, int] | None:
+    def _find_unanswered(self, call_id: str | None) -> tuple[Draft, int] | None:
         """Return the newest draft that has an unanswered call with this id, and the call's index; or None."""
         candidates = (
-            (draft, index, call) for draft in reversed(self._open) for index, (call, _) in enumerate(draft.calls)
+            (draft, index, call)
+            for draft in reversed(self._awaiting_results)
+            for index, (call, _) in enumerate(draft.calls)
         )
         return next(
-            ((draft, index) for draft, index, call in candidates if call.id == call_id and index not in draft.answered),
+            (
+                (draft, index)
+                for draft, index, call in candidates
+                if call.id == call_id and index not in draft.answered_indexes
+            ),
             None,
         )
 
 
-def _is_new() -> bool:
+def _is_first_time_here() -> bool:
     """Return whether parts should be sent now, because no earlier pass is known to have reached this point.
 
     Returning True wrongly does no harm: readers then discard what the earlier pass sent under the same ref.

@@ -14,7 +14,7 @@ from osprotocol._runtime.adapters import workflow_run
 
 T = TypeVar("T")
 _OPTION_NAMES = ("stream_options", "include_usage")
-_INVALID_REQUEST = (400, 422)
+_INVALID_REQUEST_STATUSES = (400, 422)
 """The HTTP status codes with which servers reject an invalid request."""
 
 
@@ -32,12 +32,12 @@ def warn_of_missing_usage(model: str | None) -> None:
         run.warn(f"{problem}; let the model and its server report usage, which some do only without streaming")
 
 
-def names_usage_option(error: Exception) -> bool:
+def mentions_usage_option(error: Exception) -> bool:
     """Return whether an error's message mentions the option that requests usage."""
     return any(name in str(error) for name in _OPTION_NAMES)
 
 
-class _Rejecting(set[Hashable]):
+class _RejectingModels(set[Hashable]):
     """The models whose servers have rejected the usage option in this pass."""
 
 
@@ -51,7 +51,7 @@ class UsageRequest:
     def __init__(self, model: Hashable) -> None:
         run = workflow_run()
         self._model = model
-        self._rejecting = _Rejecting() if run is None else run.local(_Rejecting)
+        self._rejecting_models = _RejectingModels() if run is None else run.local(_RejectingModels)
         self._has_begun = False
         """Whether a chunk has been yielded. After that, a second request would duplicate output."""
         self._is_rejected = False
@@ -66,7 +66,7 @@ class UsageRequest:
             asking: makes the request with the usage option.
             plain: makes the request without the option, as the fallback.
         """
-        if self._model not in self._rejecting:
+        if self._model not in self._rejecting_models:
             try:
                 async for chunk in asking():
                     self._has_begun = True
@@ -82,7 +82,7 @@ class UsageRequest:
 
     def stream_blocking(self, asking: Callable[[], Iterator[T]], plain: Callable[[], Iterator[T]]) -> Iterator[T]:
         """Yield the chunks of the response like `stream`, for a synchronous client."""
-        if self._model not in self._rejecting:
+        if self._model not in self._rejecting_models:
             try:
                 for chunk in asking():
                     self._has_begun = True
@@ -103,8 +103,8 @@ class UsageRequest:
         """
         if self._has_begun:
             return False
-        self._is_rejected = names_usage_option(error)
-        is_invalid = getattr(error, "status_code", None) in _INVALID_REQUEST
+        self._is_rejected = mentions_usage_option(error)
+        is_invalid = getattr(error, "status_code", None) in _INVALID_REQUEST_STATUSES
         has_other_cause = getattr(error, "param", None) or getattr(error, "code", None) == "context_length_exceeded"
         return self._is_rejected or (is_invalid and not has_other_cause)
 
@@ -115,4 +115,4 @@ class UsageRequest:
         whole request.
         """
         if self._is_rejected:
-            self._rejecting.add(self._model)
+            self._rejecting_models.add(self._model)

@@ -5,7 +5,7 @@ added one before a finished call, it would not match the journal. The first rule
 is therefore stored as its *verdict*, in the call's `CallRecord`. A new `Ask` or `Deny` can still take effect while it
 is not too late to stop the call.
 
-An adapter creates a `Verdict` for each call, and `_apply` in `agents/consent.py` acts on its `rule`. Releases up to
+An adapter creates a `CallVerdict` for each call, and `_apply` in `agents/consent.py` acts on its `rule`. Releases up to
 0.2.0 stored no verdicts. For their runs, the rule is inferred from the call's approval request or step in the journal.
 """
 
@@ -22,11 +22,11 @@ from osprotocol.protocol.approval import ApprovalConfig
 
 EARLIER_CONSENT = "earlier-consent"
 """The name of the step that precedes a request under ``Ask(rest_of_run=True)``, to look up an earlier approval."""
-_QUESTIONS = {("request", "approval"), ("step", EARLIER_CONSENT)}
+_APPROVAL_OPERATIONS = {("request", "approval"), ("step", EARLIER_CONSENT)}
 """The (kind, name) pairs of the operations that are part of asking for an approval."""
 
 
-class History(NamedTuple):
+class CallHistory(NamedTuple):
     """The journal's records that concern one tool call, and that this pass has yet to replay.
 
     Attributes:
@@ -45,19 +45,19 @@ class History(NamedTuple):
     @property
     def has_begun(self) -> bool:
         """Whether an earlier pass has started the tool for this call."""
-        return bool(self.execution) and _order(self.execution) <= _order(self.next_turn)
+        return bool(self.execution) and _sort_key(self.execution) <= _sort_key(self.next_turn)
 
     @property
-    def is_over(self) -> bool:
+    def is_too_late_to_stop(self) -> bool:
         """Whether it is too late to stop the call, because it has begun or the run has moved on."""
         # The last condition means that the journal has a next model request, which no retry has set aside.
-        return self.is_passed or self.has_begun or not _order(self.next_turn)[0]
+        return self.is_passed or self.has_begun or not _sort_key(self.next_turn)[0]
 
     @property
     def questions(self) -> list[PastOperation]:
         """The approval records that may belong to this call: those not later than its execution and the next turn."""
-        until = min(_order(self.execution), _order(self.next_turn))
-        return [record for record in self.consent if _is_question(record) and _order([record]) <= until]
+        until = min(_sort_key(self.execution), _sort_key(self.next_turn))
+        return [record for record in self.consent if _is_question(record) and _sort_key([record]) <= until]
 
     def question_about(self, tool: str, arguments: dict[str, Any]) -> Ask | None:
         """Return the `Ask` under which an approval was requested for exactly this call, or None if none was.
@@ -79,10 +79,10 @@ class History(NamedTuple):
 
 
 def _is_question(record: PastOperation) -> bool:
-    return (record.kind, record.name) in _QUESTIONS
+    return (record.kind, record.name) in _APPROVAL_OPERATIONS
 
 
-def _order(records: Sequence[PastOperation]) -> tuple[bool, float]:
+def _sort_key(records: Sequence[PastOperation]) -> tuple[bool, float]:
     """Return a sort key for the earliest of some records: (is set aside, event number).
 
     Records that a retry has set aside sort after those that it has kept. An empty sequence sorts last.
@@ -90,7 +90,7 @@ def _order(records: Sequence[PastOperation]) -> tuple[bool, float]:
     return min(((record.is_set_aside, record.event_number) for record in records), default=(True, float("inf")))
 
 
-class Verdict:
+class CallVerdict:
     """The rule to apply to one tool call. The constructor loads or infers the rule, and normally stores it.
 
     Inside a step or outside a run, nothing is stored, and the rule is `current`.
@@ -111,8 +111,8 @@ class Verdict:
 
     Attributes:
         rule: the rule to apply.
-        is_from_release: whether a release up to 0.2.0 has delivered the approvers' decision. Later records then contain
-            that release's wording of the decision, so the model must get the same wording.
+        is_from_old_release: whether a release up to 0.2.0 has delivered the approvers' decision. Later records then
+            contain that release's wording of the decision, so the model must get the same wording.
     """
 
     def __init__(
@@ -122,11 +122,11 @@ class Verdict:
         arguments: dict[str, Any],
         current: Allow | Ask | Deny,
         call: object = None,
-        history: Callable[[dict[str, Any]], History] | None = None,
+        history: Callable[[dict[str, Any]], CallHistory] | None = None,
         record: CallRecord | None = None,
     ) -> None:
-        self.tool, self.arguments, self.rule, self.is_from_release = tool, arguments, current, False
-        self._policy, self._current, self._history = policy, current, history or self._history_here
+        self.tool, self.arguments, self.rule, self.is_from_old_release = tool, arguments, current, False
+        self._policy, self._current_rule, self._find_history = policy, current, history or self._history_at_position
         self._stored: dict[str, Any] = {}
         """The verdict in its stored form. Empty if none has been stored yet."""
         self._is_inferred = False
@@ -142,10 +142,10 @@ class Verdict:
         # None means that the record's fields are the verdict itself.
         self._form = None if self._record is standalone_record else digest_of_arguments(tool, arguments)
         self._stored = dict(standalone_record.fields or self._record.fields.get("verdicts", {}).get(self._form, {}))
-        self.rule = self._replayed() if self._stored else self._inferred()
+        self.rule = self._replay_rule() if self._stored else self._infer_rule()
         self.record()
 
-    def _replayed(self) -> Allow | Ask | Deny:
+    def _replay_rule(self) -> Allow | Ask | Deny:
         """Return the rule for a call that has a stored verdict.
 
         A stored `Deny` always stands. A stored `Allow` or `Ask` gives way to a current `Ask` or `Deny`, but only if no
@@ -155,33 +155,33 @@ class Verdict:
         if ask is None and "deny" in self._stored:
             return Deny(self._stored["deny"])
         rule = Allow() if ask is None else Ask(**ask | {"config": ApprovalConfig.from_json(encode(ask["config"]))})
-        if rule == self._current and not self._is_inferred:
+        if rule == self._current_rule and not self._is_inferred:
             return rule
-        history = self._history(self.arguments)
+        history = self._find_history(self.arguments)
         if isinstance(rule, Ask) and history.question_about(self.tool, self.arguments):
             return rule
-        return rule if isinstance(self._current, Allow) or history.is_over else self._current
+        return rule if isinstance(self._current_rule, Allow) or history.is_too_late_to_stop else self._current_rule
 
-    def _inferred(self) -> Allow | Ask | Deny:
+    def _infer_rule(self) -> Allow | Ask | Deny:
         """Return the rule for a call without a stored verdict.
 
         For a new call, that is the current rule. If an earlier pass has handled the call, it is the rule that the
         journal shows to have been applied.
         """
         assert self._run is not None
-        history, current = self._history(self.arguments), self._current
+        history, current = self._find_history(self.arguments), self._current_rule
         if (asked := history.question_about(self.tool, self.arguments)) is not None:
             self._is_inferred = True
-            self.is_from_release = any(
+            self.is_from_old_release = any(
                 question.kind == "request" and question.has_outcome for question in history.questions
             )
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
         # Old releases only: 0.3.0 did not record that a guard (middleware or a guardrail) blocked a call. If it
         # continued past this call without executing it, the call may have been blocked, so ask a person.
-        is_about_to_run = isinstance(current, Allow) and self._form and not history.is_over
+        is_about_to_run = isinstance(current, Allow) and self._form and not history.is_too_late_to_stop
         if is_about_to_run and self._run.was_passed_by_old_release():
             return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
-        if history.is_over and (literal := self._rule_before_patterns()) is not None:
+        if history.is_too_late_to_stop and (literal := self._rule_before_patterns()) is not None:
             return literal
         return Allow() if history.has_begun and not history.questions else current
 
@@ -198,7 +198,7 @@ class Verdict:
         is_overruled = literal != rule_for(self._policy, self.tool, self.arguments)
         return literal if is_overruled and isinstance(literal, Allow | Deny) else None
 
-    def _history_here(self, arguments: dict[str, Any]) -> History:
+    def _history_at_position(self, arguments: dict[str, Any]) -> CallHistory:
         """Return the call's history from the records at the caller's position.
 
         This is the default, as for `consent`, where the user's code executes the tool and its step is unknown.
@@ -214,16 +214,16 @@ class Verdict:
         # A retry may have moved the call's approval away from its position.
         if self._stored:
             consent += self._run.reusable_approvals()
-        return History([record for record in consent if record is not None], is_passed=is_passed)
+        return CallHistory([record for record in consent if record is not None], is_passed=is_passed)
 
-    def _history_in_host(self) -> History:
+    def _history_in_host(self) -> CallHistory:
         """Return the call's history from the records in the enclosing `ctx.host`."""
         host = current_host()
         assert host is not None
         # Without a stored verdict, a request in a host that also has other operations may be about another, equal call.
         can_attribute_requests = self._stored or all(map(_is_question, host.past_operations()))
         consent = list(host.past_operations(with_nested=False)) if can_attribute_requests else []
-        return History(consent, is_passed=host.run.has_more_to_replay)
+        return CallHistory(consent, is_passed=host.run.has_more_to_replay)
 
     def denial_after_approval(self, approved: dict[str, Any]) -> str | None:
         """Return why the policy denies a call that people have approved, or None if the call may run.
@@ -235,8 +235,8 @@ class Verdict:
         if "deny" not in self._stored and self._run is not None:
             # Do not call a policy function a second time with the same arguments.
             can_reuse_rule = approved == self.arguments and callable(self._policy)
-            rule = self._current if can_reuse_rule else rule_for(self._policy, self.tool, approved)
-            if isinstance(rule, Deny) and not self._history(approved).is_over:
+            rule = self._current_rule if can_reuse_rule else rule_for(self._policy, self.tool, approved)
+            if isinstance(rule, Deny) and not self._find_history(approved).is_too_late_to_stop:
                 self._stored["deny"] = rule.reason
         return self._stored.get("deny")
 
@@ -244,11 +244,11 @@ class Verdict:
         """Store the verdict in the call's record.
 
         A first verdict is not stored while the journal has more to replay, which could still contradict it, nor if
-        `is_from_release` is true.
+        `is_from_old_release` is true.
         """
         if self._run is None:
             return
-        if not self._stored and (self._run.has_more_to_replay or self.is_from_release):
+        if not self._stored and (self._run.has_more_to_replay or self.is_from_old_release):
             return
         rule = self.rule
         self._stored["tool"] = self.tool

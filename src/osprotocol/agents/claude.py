@@ -23,21 +23,21 @@ require_extra("claude", "osprotocol.agents.claude")
 from claude_agent_sdk import ClaudeAgentOptions, Message, ResultMessage, create_sdk_mcp_server, tool
 
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._claude.closures import ClosedOver
-from osprotocol.agents._claude.session import CONTINUE, Part, Parts, Turn
-from osprotocol.agents._claude.totals import added_up
+from osprotocol.agents._claude.closures import ClosureVariables
+from osprotocol.agents._claude.session import CONTINUE_PROMPT, Part, PartCodec, Turn
+from osprotocol.agents._claude.totals import combine_results
 from osprotocol.agents._claude.transcript import Entries as Entries
-from osprotocol.agents._decisions import ALLOW_ALL, outcome_of
+from osprotocol.agents._decisions import ALLOW_ALL, apply_verdict
 from osprotocol.agents._hosted import as_step
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._streaming import Stream
-from osprotocol.agents._verdicts import Verdict
+from osprotocol.agents._verdicts import CallVerdict
 from osprotocol.agents.consent import ask
 from osprotocol.agents.policy import Policy, rule_for
 from osprotocol.context import Context
 
 
-class _Earlier(list[Part]):
+class _PartsOfPass(list[Part]):
     """The step results of all sessions in this pass, from which a later turn restores missing session files."""
 
 
@@ -75,15 +75,16 @@ async def run_claude(
     """
     options = options or ClaudeAgentOptions()
     if options.mcp_servers:
-        # `ClosedOver` must find the tools' functions inside an in-process MCP server. Check that it can with this SDK.
+        # `ClosureVariables` must find the tools' functions inside an in-process MCP server. Check that it can with this
+        # SDK.
         probe = tool("probe", "", {})(lambda _: None)
-        is_found = ClosedOver(create_sdk_mcp_server("probe", tools=[probe])).has_found(probe.handler)
+        is_found = ClosureVariables(create_sdk_mcp_server("probe", tools=[probe])).has_found(probe.handler)
         require_internal(is_found, "claude-agent-sdk", "a server that shows the functions of its tools")
     # Track the workflow's variables that the user's callbacks can change, so that a replay repeats the changes.
-    variables = ClosedOver(options.hooks, options.can_use_tool, options.mcp_servers, options.stderr, on_message)
-    all_parts = this_run().local(_Earlier)
+    variables = ClosureVariables(options.hooks, options.can_use_tool, options.mcp_servers, options.stderr, on_message)
+    all_parts = this_run().local(_PartsOfPass)
     turn = Turn(prompt, options, policy, on_message, stream, variables, list(all_parts))
-    turn_parts = turn.past
+    turn_parts = turn.parts
     # This value identifies the next step in the journal, by what Claude is told. `turn` holds the actual input.
     step_call: Any = {"prompt": prompt}
     while True:
@@ -92,7 +93,7 @@ async def run_claude(
                 "claude",
                 step_call,
                 partial(variables.watch, turn.next_part),
-                codec=Parts(),
+                codec=PartCodec(),
                 settings={"at_most_once": at_most_once},
                 raises=(Exception,),
                 shared=variables.shared,
@@ -104,18 +105,18 @@ async def run_claude(
         # Another step follows without a decision. It raises the session's error, so that a retry keeps the work up to
         # here, or it resumes a call that an interruption has left open.
         if part.has_failed or part.has_more:
-            turn.decision, step_call = None, {"prompt": CONTINUE}
+            turn.decision, step_call = None, {"prompt": CONTINUE_PROMPT}
             continue
         deferred_call = part.result.deferred_tool_use
         # The turn is over, unless the policy has deferred a call. A call that the user's own hook has deferred is
         # returned to the caller, as it is by the SDK's `query`.
         if deferred_call is None or not part.is_for_people:
-            return added_up([past_part.result for past_part in turn_parts])
+            return combine_results([past_part.result for past_part in turn_parts])
         effective_policy = ALLOW_ALL if policy is None else policy
         # `part.call` is the response and the call's place in it. They alone identify the record that the step used, so
         # the tool and the arguments are left empty.
         record = None if part.call is None else CallRecord.in_step(part.call[0], part.call[1], "", None)
-        verdict = Verdict(
+        verdict = CallVerdict(
             effective_policy,
             deferred_call.name,
             deferred_call.input,
@@ -128,6 +129,6 @@ async def run_claude(
             ask_people = partial(
                 ask, ctx, tool=deferred_call.name, arguments=deferred_call.input, edit={"type": "object"}
             )
-            decision = await outcome_of(verdict, ask_people)
+            decision = await apply_verdict(verdict, ask_people)
         turn.decision = decision
         step_call = {"tool": deferred_call.name, "allowed": decision.allowed, "arguments": decision.arguments}

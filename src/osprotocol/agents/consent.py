@@ -13,7 +13,7 @@ from typing import Any, assert_never
 from weakref import WeakKeyDictionary
 
 from osprotocol._lifecycle.schema_graph import moved_to
-from osprotocol.agents._verdicts import EARLIER_CONSENT, Verdict, payload_of
+from osprotocol.agents._verdicts import EARLIER_CONSENT, CallVerdict, payload_of
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.context import Context
 from osprotocol.errors import InvalidValueError
@@ -60,9 +60,9 @@ class _Earlier:
         return self._by
 
 
-_Scope = tuple[str, ApprovalConfig]
+_ConsentScope = tuple[str, ApprovalConfig]
 """A tool and its approval settings. An approval for the rest of the run covers only calls with the same settings."""
-_allowed: WeakKeyDictionary[Context, dict[_Scope, tuple[str, ...]]] = WeakKeyDictionary()
+_standing_approvals_by_context: WeakKeyDictionary[Context, dict[_ConsentScope, tuple[str, ...]]] = WeakKeyDictionary()
 """For each pass, the people who have allowed all further calls of a tool, as far as the pass has seen."""
 
 
@@ -88,11 +88,11 @@ async def consent(
         InvalidOptionError: the policy does not return a rule, or `edit` is not a JSON Schema.
     """
     given = dict(arguments)
-    verdict = Verdict(policy, tool, given, rule_for(policy, tool, given))
+    verdict = CallVerdict(policy, tool, given, rule_for(policy, tool, given))
     return await _apply(verdict, lambda rule: ask(ctx, rule, tool, given, edit))
 
 
-async def _apply(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Decision:
+async def _apply(verdict: CallVerdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Decision:
     """Return the decision that follows from a verdict, calling `ask_people` if its rule is `Ask`."""
     match verdict.rule:
         case Allow():
@@ -132,7 +132,7 @@ async def ask(
         is_lenient: called with the question and its payload if the arguments do not fit `edit`. If it returns True,
             people are asked anyway, and may change the arguments to any object.
     """
-    approvers_by_scope, scope = _allowed.setdefault(ctx, {}), (tool, rule.config)
+    approvers_by_scope, scope = _standing_approvals_by_context.setdefault(ctx, {}), (tool, rule.config)
     payload = payload_of(rule, tool, arguments)
     if rule.rest_of_run:
         earlier_approvers = await ctx.step(_Earlier(approvers_by_scope.get(scope, ())).find, tool, arguments)

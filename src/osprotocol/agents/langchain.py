@@ -1,9 +1,9 @@
 """`Durable` for LangChain and Deep Agents: agents that survive crashes, and ask people about their tools.
 
 `Durable` is middleware, and LangChain calls its `awrap_model_call` and `awrap_tool_call` around each model request and
-tool call. The first swaps in a model whose requests are steps (`_langchain/model.py`). The second calls `_try`, which
-applies the policy in `_permit`, and then runs the tool as a step (`_langchain/tools.py`), or in a nested `ctx.host` if
-the tool runs another agent.
+tool call. The first swaps in a model whose requests are steps (`_langchain/model.py`). The second calls `_run_try`,
+which applies the policy in `_permit`, and then runs the tool as a step (`_langchain/tools.py`), or in a nested
+`ctx.host` if the tool runs another agent.
 
 *Earlier* middleware precedes `Durable` in the agent's list and wraps it; *later* middleware runs inside it. Earlier
 middleware may block a call, or pass it on several times; each time is a *try*. `ToolGuards` (`_langchain/guards.py`)
@@ -41,7 +41,7 @@ from pydantic import BaseModel, ValidationError
 from pydantic_core import to_json
 
 from osprotocol.agents._calls import CallRecord, has_lone_verdicts
-from osprotocol.agents._decisions import ALLOW_ALL, Outcome, decide, edit_notice, singles_out, stop_if_removed
+from osprotocol.agents._decisions import ALLOW_ALL, CallDecision, decide, edit_notice, singles_out, stop_if_removed
 from osprotocol.agents._hosted import (
     StepSettings,
     host_records,
@@ -53,19 +53,32 @@ from osprotocol.agents._hosted import (
 )
 from osprotocol.agents._langchain.agents import current_turn, with_guards
 from osprotocol.agents._langchain.graphs import install
-from osprotocol.agents._langchain.guards import Allowed, ToolGuards, allowed, label_of, refusal, tool_guards
-from osprotocol.agents._langchain.model import content_of, durable_model, refuse_sync, step_name_of, with_steps
+from osprotocol.agents._langchain.guards import (
+    AllowedCall,
+    ToolGuards,
+    allowed_call,
+    rejection_message,
+    tool_guards,
+    try_label,
+)
+from osprotocol.agents._langchain.model import (
+    content_of,
+    durable_model,
+    reject_sync_call,
+    step_name_of,
+    with_durable_models,
+)
 from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain.warnings import effectless_tools
 from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent
 from osprotocol.agents._langgraph.functions import function_of
-from osprotocol.agents._langgraph.handover import hand_over, handover, without_durable
+from osprotocol.agents._langgraph.handover import current_handover, hand_over, missing_durable_error
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.timeouts import timed_call
 from osprotocol.agents._langgraph.tools import node_tools
-from osprotocol.agents._limits import refuse_limit, require_held_limit
+from osprotocol.agents._limits import reject_limit, require_held_limit
 from osprotocol.agents._streaming import Stream
-from osprotocol.agents._verdicts import History, Verdict
+from osprotocol.agents._verdicts import CallHistory, CallVerdict
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -75,7 +88,7 @@ __all__ = ["Durable", "durable_model"]
 install()
 
 
-class _Try(NamedTuple):
+class _ToolTry(NamedTuple):
     """One try of a tool call, as earlier middleware has passed it to `Durable`.
 
     Attributes:
@@ -94,7 +107,7 @@ class _Try(NamedTuple):
     guards: ToolGuards | None
     record: CallRecord
     content: Any
-    history: Callable[[dict[str, Any]], History]
+    history: Callable[[dict[str, Any]], CallHistory]
 
 
 class _Permit(NamedTuple):
@@ -110,7 +123,7 @@ class _Permit(NamedTuple):
     """
 
     request: ToolCallRequest
-    allowed: Allowed
+    allowed: AllowedCall
     notice: str = ""
     text_notice: str = ""
 
@@ -149,7 +162,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         self._tool_settings = tools or {}
         self._agents = frozenset(agents)
         self._streams = stream
-        self._announce()
+        self._publish_options()
 
     def __getstate__(self) -> dict[str, Any]:
         # The generated state class cannot be pickled, so `__setstate__` creates it again.
@@ -157,9 +170,9 @@ class Durable(AgentMiddleware[Any, Any, Any]):
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.__dict__.update(state)
-        self._announce()
+        self._publish_options()
 
-    def _announce(self) -> None:
+    def _publish_options(self) -> None:
         """Add these options to the agent's state schema, where `run_graph` finds them if the agent is a node."""
         guard = partial(with_guards, self)
         agent = DurableAgent(self._rules, self._model_settings, self._tool_settings, self._agents, guard)
@@ -169,7 +182,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
     ) -> ModelResponse[Any]:
         # This raises an error in workflow code, so the rest applies only inside a step or outside a run.
-        refuse_sync("agent.invoke")
+        reject_sync_call("agent.invoke")
         require_held_limit("model", self._model_settings.get("limit"))
         return handler(request)
 
@@ -178,10 +191,10 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     ) -> ModelResponse[Any]:
         # The `Turn` is the state of this invocation of the agent. It learns only here that the agent has `Durable`.
         if (turn := current_turn.get()) is not None:
-            turn.join(self, self._streams)
+            turn.register_durable(self, self._streams)
         if workflow_context() is None:
             # Inside a step, the request makes no step of its own, but the model still reports its cost and streams.
-            model = with_steps(request.model, self._streams, self._model_settings)
+            model = with_durable_models(request.model, self._streams, self._model_settings)
         else:  # Only the model's answer is stored. A replay repeats what the agent and other middleware do with it.
             model = durable_model(request.model, stream=self._streams, **self._model_settings)
         # `timed_call` applies the timeout of the enclosing `run_graph` node, if there is one.
@@ -193,13 +206,13 @@ class Durable(AgentMiddleware[Any, Any, Any]):
 
     def wrap_tool_call(self, request: ToolCallRequest, handler: Callable[[ToolCallRequest], Result]) -> Result:
         # This raises an error in workflow code. Elsewhere the policy still applies, but nobody can be asked.
-        refuse_sync("agent.invoke")
+        reject_sync_call("agent.invoke")
         name, arguments = request.tool_call["name"], request.tool_call["args"]
         rule = Allow() if self._policy is None else rule_for(self._policy, name, arguments)
         if isinstance(rule, Ask):
             raise _nobody_to_ask(name)
         if isinstance(rule, Deny):
-            return refusal(request, rule.reason)
+            return rejection_message(request, rule.reason)
         self._require_held_limit(name)
         return handler(request)
 
@@ -209,27 +222,27 @@ class Durable(AgentMiddleware[Any, Any, Any]):
 
     async def awrap_tool_call(self, request: ToolCallRequest, handler: Handler) -> Result:
         if (turn := current_turn.get()) is not None:
-            turn.join(self, self._streams)
+            turn.register_durable(self, self._streams)
         guards = None if workflow_context() is None else tool_guards.get()
         if guards is None:
-            return await timed_call(partial(self._try, request, handler, None))
+            return await timed_call(partial(self._run_try, request, handler, None))
         guards.durable = self
-        return await guards.make_try(label_of(request), partial(self._try, request, handler, guards), guards.dump)
+        return await guards.make_try(try_label(request), partial(self._run_try, request, handler, guards), guards.dump)
 
-    async def _try(self, request: ToolCallRequest, handler: Handler, guards: ToolGuards | None) -> Result:
+    async def _run_try(self, request: ToolCallRequest, handler: Handler, guards: ToolGuards | None) -> Result:
         """Apply the policy to one try of a call, execute it if allowed, and return the result for the model."""
         context = workflow_context()
         call = request.tool_call
         content = None if context is None else [call["name"], call["args"], content_of(request.state["messages"])]
         record = CallRecord() if guards is None else guards.record
-        tool_try = _Try(
+        tool_try = _ToolTry(
             call["name"], request, handler, guards, record, content, partial(self._history, request, content)
         )
         # The agent has no such tool. If the journal has a call of it, a deploy has removed the tool, and the run stops.
-        if request.tool is None and not self._holds_unknown(call, handler, guards):
+        if request.tool is None and not self._must_decide_unknown_tool(call, handler, guards):
             stop_if_removed(call["name"], call["args"], tool_try.history(call["args"]))
             # Nothing is allowed yet, so a tool that later middleware supplies is checked against the policy.
-            with setting(allowed, Allowed(set(), None)):
+            with setting(allowed_call, AllowedCall(set(), None)):
                 return await handler(request)  # LangChain tells the model that there is no such tool.
         permit = await self._permit(tool_try)
         if not isinstance(permit, _Permit):
@@ -238,58 +251,60 @@ class Durable(AgentMiddleware[Any, Any, Any]):
             self._require_held_limit(tool_try.tool)
             return await handler(permit.request)
         # Middleware that let the call through at first has blocked it on a replay, before it began.
-        if guards is not None and guards.stops(lambda: tool_try.history(permit.request.tool_call["args"]).execution):
-            return refusal(permit.request, record.fields["blocked"])
-        with setting(allowed, permit.allowed):
+        if guards is not None and guards.blocks_try(
+            lambda: tool_try.history(permit.request.tool_call["args"]).execution
+        ):
+            return rejection_message(permit.request, record.fields["blocked"])
+        with setting(allowed_call, permit.allowed):
             if tool_try.tool in self._agents:
                 return await self._run_agent(context, tool_try, permit)
             return await self._run_step(tool_try, permit)
 
-    async def _permit(self, tool_try: _Try) -> _Permit | Result:
+    async def _permit(self, tool_try: _ToolTry) -> _Permit | Result:
         """Return a `_Permit` if the call may run, or else the result that the model gets instead."""
         request = tool_try.request
         call = request.tool_call
         tool_names = {tool_try.tool} if request.tool is None else {tool_try.tool, request.tool.name}
-        checked_call = Allowed(tool_names, copy.copy(call["args"]))
+        checked_call = AllowedCall(tool_names, copy.copy(call["args"]))
         if self._policy is None and not _had_policy(tool_try):
             return _Permit(request, checked_call)
         outcome, arguments = await self._decide_once(tool_try, checked_call)
         # The arguments are invalid, and this is LangChain's message about them.
-        if not isinstance(outcome, Outcome):
+        if not isinstance(outcome, CallDecision):
             return outcome
         if not outcome.allowed:
-            return refusal(request, outcome.notice)
+            return rejection_message(request, outcome.notice)
         checked_call = checked_call._replace(is_approved=outcome.was_asked)
         if outcome.arguments == arguments:
             return _Permit(request, checked_call)
         edited = request.override(tool_call={**call, "args": outcome.arguments})
         return _Permit(edited, checked_call, outcome.notice, edit_notice(outcome.by, outcome.arguments))
 
-    async def _decide_once(self, tool_try: _Try, checked_call: Allowed) -> tuple[Outcome | Result, Any]:
-        """Return the result of `_decision` for a call, reusing it for further tries with the same tool and arguments.
+    async def _decide_once(self, tool_try: _ToolTry, checked_call: AllowedCall) -> tuple[CallDecision | Result, Any]:
+        """Return the result of `_decide_call`, which is reused for further tries with the same tool and arguments.
 
         Release 0.3.0 asked about every try, so a try for which the journal has another request is decided again.
         """
         decisions = tool_try.record.decisions
-        label = label_of(tool_try.request)
+        label = try_label(tool_try.request)
         if label not in decisions or _was_asked_again(tool_try):
-            # `_validate` may pass the call to later middleware. Its stand-in tool has no effect, so treat the call as
-            # approved.
-            with about(tool_try.content), setting(allowed, checked_call._replace(is_approved=True)):
-                decisions[label] = await _decision(self._rules, tool_try)
-        decision: tuple[Outcome | Result, Any] = decisions[label]
+            # `_validation_error_of` may pass the call to later middleware. Its stand-in tool has no effect, so treat
+            # the call as approved.
+            with about(tool_try.content), setting(allowed_call, checked_call._replace(is_approved=True)):
+                decisions[label] = await _decide_call(self._rules, tool_try)
+        decision: tuple[CallDecision | Result, Any] = decisions[label]
         return decision
 
-    async def _run_agent(self, context: Context, tool_try: _Try, permit: _Permit) -> Result:
+    async def _run_agent(self, context: Context, tool_try: _ToolTry, permit: _Permit) -> Result:
         """Run a tool that invokes an agent, in a nested `ctx.host`, so that the inner agent makes its own steps."""
         call = tool_try.request.tool_call
-        refuse_limit(tool_try.tool, self._tool_settings.get(tool_try.tool, {}).get("limit"), "it runs an agent")
+        reject_limit(tool_try.tool, self._tool_settings.get(tool_try.tool, {}).get("limit"), "it runs an agent")
         with about(tool_try.content):
-            agent_call = _guarded(self._agents, tool_try.handler, permit.request)
+            agent_call = _call_agent_tool(self._agents, tool_try.handler, permit.request)
             result = await context.host(agent_call, key=f"{tool_try.tool} {call['id']}")
         return _with_notice(result, call["id"], permit.notice) if permit.notice else result
 
-    async def _run_step(self, tool_try: _Try, permit: _Permit) -> Result:
+    async def _run_step(self, tool_try: _ToolTry, permit: _Permit) -> Result:
         """Execute or replay a tool call as a step, and return its result, preceded by the notice of any edit."""
         call = tool_try.request.tool_call
         count_try = tool_try.record.next_try if tool_try.guards is None else tool_try.guards.next_key
@@ -306,7 +321,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         notice = permit.text_notice if is_text else permit.notice
         return _with_notice(result, call["id"], notice) if notice else result
 
-    def _holds_unknown(self, call: Any, handler: Handler, guards: ToolGuards | None) -> bool:
+    def _must_decide_unknown_tool(self, call: Any, handler: Handler, guards: ToolGuards | None) -> bool:
         """Return whether the policy must decide about a call of a tool that the agent lacks.
 
         Later middleware may supply such a tool. But the model may also have invented the name, and people should not be
@@ -325,7 +340,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         # the tool.
         return is_held and (guards is not None or singles_out(self._rules, call["name"], call["args"]))
 
-    def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> History:
+    def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> CallHistory:
         """Return the journal's records of a call's approval and of its execution with `arguments`.
 
         People are asked in a `ctx.host` whose key is the call's id. The execution is a step, or for an agent another
@@ -333,9 +348,9 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         """
         name, call_id = request.tool_call["name"], request.tool_call["id"]
         if name in self._agents:
-            return History(host_records(call_id, content), host_records(f"{name} {call_id}", content))
+            return CallHistory(host_records(call_id, content), host_records(f"{name} {call_id}", content))
         step_name = step_name_of(request.runtime.config.get("metadata"), name)
-        return History(
+        return CallHistory(
             host_records(call_id, content), step_records(step_name, {"id": call_id, "arguments": arguments}, content)
         )
 
@@ -352,16 +367,18 @@ def _with_channel(schema: Any, agent: DurableAgent) -> type:
     return new_class(schema.__name__, (schema,), {"total": False}, lambda namespace: namespace.update(body))
 
 
-def _had_policy(tool_try: _Try) -> bool:
+def _had_policy(tool_try: _ToolTry) -> bool:
     """Return whether an earlier pass may have decided about a call. That stands even if the policy was removed."""
     if "verdicts" in tool_try.record.fields or has_lone_verdicts():
         return True
     return bool(host_records(tool_try.request.tool_call["id"], tool_try.content))
 
 
-def _was_asked_again(tool_try: _Try) -> bool:
+def _was_asked_again(tool_try: _ToolTry) -> bool:
     """Old releases only: return whether the journal has a separate approval for this try, as 0.3.0 made them."""
-    return tool_try.record.is_asked_again and bool(tool_try.history(tool_try.request.tool_call["args"]).questions)
+    return tool_try.record.may_have_own_approval and bool(
+        tool_try.history(tool_try.request.tool_call["args"]).questions
+    )
 
 
 def _with_notice(result: Any, call_id: str, notice: str) -> Any:
@@ -381,7 +398,7 @@ def _with_notice(result: Any, call_id: str, notice: str) -> Any:
     return result.model_copy(update={"content": prefix + result.content})
 
 
-async def _decision(policy: Policy, tool_try: _Try) -> tuple[Outcome | Result, Any]:
+async def _decide_call(policy: Policy, tool_try: _ToolTry) -> tuple[CallDecision | Result, Any]:
     """Decide about a call, asking people if necessary. Return the outcome and the arguments that it is about.
 
     The policy and approvers see the arguments as the tool will get them, such as ``5`` for ``"5"``. Nobody is asked
@@ -395,22 +412,22 @@ async def _decision(policy: Policy, tool_try: _Try) -> tuple[Outcome | Result, A
     args_schema: Any = {"type": "object"} if request.tool is None else request.tool.tool_call_schema
     name, arguments, is_valid = call["name"], call["args"], True
     # Old releases only: 0.1 decided about the unconverted arguments, so its journals skip the conversion.
-    if not _fits(args_schema, arguments) and not is_old_journal():
+    if not _needs_no_conversion(args_schema, arguments) and not is_old_journal():
         try:
             arguments = args_schema.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True)
         except ValidationError:
-            is_valid = False  # The tool's own validators may still accept them; `_validate` finds out.
+            is_valid = False  # The tool's own validators may still accept them; `_validation_error_of` finds out.
     response_id = next(
         (message.id for message in reversed(request.state["messages"]) if getattr(message, "tool_calls", None)), None
     )
     # `handover` is set if `run_graph` runs this agent as a node. It supplies the graph's approvers and timeout as
     # defaults.
-    rule, graph_handover = rule_for(policy, name, arguments), handover.get()
-    verdict = Verdict(
+    rule, graph_handover = rule_for(policy, name, arguments), current_handover.get()
+    verdict = CallVerdict(
         policy,
         name,
         arguments,
-        rule if graph_handover is None else graph_handover.completed(rule),
+        rule if graph_handover is None else graph_handover.effective_rule(rule),
         [response_id, call["id"]],
         # Unless approvers have edited the arguments, the step is recorded with the model's unconverted ones.
         lambda approved: tool_try.history(call["args"] if approved == arguments else approved),
@@ -420,7 +437,7 @@ async def _decision(policy: Policy, tool_try: _Try) -> tuple[Outcome | Result, A
     if isinstance(verdict.rule, Ask):
         if is_valid:
             schema = args_schema if isinstance(args_schema, dict) else args_schema.model_json_schema()
-        elif (error_result := await _validate(request, tool_try.handler)) is not None:
+        elif (error_result := await _validation_error_of(request, tool_try.handler)) is not None:
             return error_result, arguments
     outcome = await decide(verdict, call["id"], schema)
     if outcome is None:
@@ -432,7 +449,7 @@ async def _decision(policy: Policy, tool_try: _Try) -> tuple[Outcome | Result, A
     return outcome, arguments
 
 
-def _fits(args_schema: Any, arguments: dict[str, Any]) -> bool:
+def _needs_no_conversion(args_schema: Any, arguments: dict[str, Any]) -> bool:
     """Return whether arguments need no conversion. LangChain converts them only if the schema is a pydantic model."""
     if not (isinstance(args_schema, type) and issubclass(args_schema, BaseModel)):
         return True
@@ -443,7 +460,7 @@ def _fits(args_schema: Any, arguments: dict[str, Any]) -> bool:
     return True
 
 
-async def _validate(request: ToolCallRequest, handler: Handler) -> Result | None:
+async def _validation_error_of(request: ToolCallRequest, handler: Handler) -> Result | None:
     """Return LangChain's error message for a call's arguments, or None if they are valid.
 
     The call is passed on with a stand-in tool that has the same schema and does nothing, so the real tool does not run.
@@ -467,7 +484,7 @@ async def _validate(request: ToolCallRequest, handler: Handler) -> Result | None
     return None if is_valid else result
 
 
-class _Guard(BaseCallbackHandler):
+class _SubagentGuard(BaseCallbackHandler):
     """A callback handler that fails the run if an inner agent has no `Durable`.
 
     Such an agent's calls would not be steps, and no policy would apply to its tools. It is recognized by a model or
@@ -489,23 +506,23 @@ class _Guard(BaseCallbackHandler):
 
     def _check(self, name: str) -> None:
         if workflow_context() is not None:
-            raise without_durable(name)
+            raise missing_durable_error(name)
 
 
-_guard: ContextVar[_Guard | None] = ContextVar("osprotocol_langchain_guard", default=None)
+_subagent_guard: ContextVar[_SubagentGuard | None] = ContextVar("osprotocol_langchain_guard", default=None)
 # LangChain adds the variable's value to the callback handlers of every call. Not being inherited puts it last, which
 # matters because LangChain never awaits the coroutines of later handlers once one has raised.
-register_configure_hook(_guard, inheritable=False)
+register_configure_hook(_subagent_guard, inheritable=False)
 
 
-async def _guarded(agents: frozenset[str], handler: Handler, request: ToolCallRequest) -> Result:
-    """Call a tool that runs an agent, with a `_Guard` in place, and return its result.
+async def _call_agent_tool(agents: frozenset[str], handler: Handler, request: ToolCallRequest) -> Result:
+    """Call a tool that runs an agent, with a `_SubagentGuard` in place, and return its result.
 
     `agents` are the names of the tools that run agents, which need no step. The variables need no reset, because
     `ctx.host` runs this coroutine in its own task and context.
     """
     effectless_tools.set(agents)
-    _guard.set(_Guard())
+    _subagent_guard.set(_SubagentGuard())
     return await handler(request)
 
 

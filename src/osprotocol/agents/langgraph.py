@@ -1,11 +1,11 @@
 """`run_graph` for LangGraph: an unchanged graph survives crashes, and its interrupts are requests to people.
 
-`Rewriter` (`_langgraph/nodes.py`) copies the graph and wraps each node in a step. The copy runs in `ctx.host`. A replay
-invokes it again from the start, and the nodes return their recorded results. When LangGraph stops at an ``interrupt()``
-or a breakpoint, the loop in this module asks a person and invokes the graph again.
+`GraphRewriter` (`_langgraph/nodes.py`) copies the graph and wraps each node in a step. The copy runs in `ctx.host`. A
+replay invokes it again from the start, and the nodes return their recorded results. When LangGraph stops at an
+``interrupt()`` or a breakpoint, the loop in this module asks a person and invokes the graph again.
 
-LangGraph can resume a graph only from a checkpointer. A graph without one gets a `Scratch`, which lives in memory for
-one pass. The user's own checkpointer is wrapped in a `Thread`, which reads and writes it in steps.
+LangGraph can resume a graph only from a checkpointer. A graph without one gets a `ScratchSaver`, which lives in memory
+for one pass. The user's own checkpointer is wrapped in a `ThreadSaver`, which reads and writes it in steps.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ from langgraph.types import Command, GraphOutput, Interrupt
 
 from osprotocol._definition.options import approval_config
 from osprotocol._values.identity.copies import Copier
-from osprotocol.agents._langchain.graphs import content_of_input, deltas_of
+from osprotocol.agents._langchain.graphs import content_of_input, delta_channels_of
 from osprotocol.agents._langchain.warnings import is_in_run_graph
-from osprotocol.agents._langgraph.interrupts import answers_to
-from osprotocol.agents._langgraph.nodes import Rewriter
-from osprotocol.agents._langgraph.scratch import Scratch
+from osprotocol.agents._langgraph.interrupts import ask_for_answers
+from osprotocol.agents._langgraph.nodes import GraphRewriter
+from osprotocol.agents._langgraph.scratch import ScratchSaver
 from osprotocol.agents._langgraph.sending import GraphTranscript
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun
 from osprotocol.agents._langgraph.stopping import save_stopped
-from osprotocol.agents._langgraph.threads import Thread
+from osprotocol.agents._langgraph.threads import ThreadSaver
 from osprotocol.agents._streaming import Stream
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError, OSProtocolError
@@ -94,11 +94,13 @@ async def run_graph(
         GraphTranscript(stream),
         rules,
     )
-    rewriter = Rewriter(run)
-    rewritten = rewriter.graph(graph)
+    rewriter = GraphRewriter(run)
+    rewritten = rewriter.rewrite(graph)
     # The tasks of an entrypoint are not known in advance, so the names cannot be checked if there is one.
-    if (unknown_names := run.at_most_once - rewriter.names) and not rewriter.has_entrypoint:
-        problem = f"names {min(unknown_names)!r}, but the steps of the graph are {', '.join(sorted(rewriter.names))}"
+    if (unknown_names := run.at_most_once - rewriter.step_names) and not rewriter.has_entrypoint:
+        problem = (
+            f"names {min(unknown_names)!r}, but the steps of the graph are {', '.join(sorted(rewriter.step_names))}"
+        )
         raise InvalidOptionError("run_graph.at_most_once", problem)
     has_breakpoints = rewriter.has_breakpoints or any(options.get(f"interrupt_{when}") for when in ("before", "after"))
 
@@ -109,13 +111,13 @@ async def run_graph(
         given = with_input_ids(input, message_keys(graph), "")
         if not isinstance(graph.checkpointer, BaseCheckpointSaver):
             # With the durability "sync", LangGraph saves each checkpoint before it runs the next nodes.
-            own = rewritten.copy({"checkpointer": Scratch(lambda value: Copier().copy(value))})
+            own = rewritten.copy({"checkpointer": ScratchSaver(lambda value: Copier().copy(value))})
             return await finish(own, given, {**options, "durability": "sync"})
-        thread = Thread(graph.checkpointer, deltas_of(graph))
+        thread = ThreadSaver(graph.checkpointer, delta_channels_of(graph))
         own = rewritten.copy({"checkpointer": thread})
-        # `Thread` keeps new checkpoints in memory. Write them to the user's checkpointer however the graph ends.
+        # `ThreadSaver` keeps new checkpoints in memory. Write them to the user's checkpointer however the graph ends.
         try:
-            output = await finish(own, thread.resuming(given), options)
+            output = await finish(own, thread.with_saved_interrupt_ids(given), options)
         except asyncio.CancelledError:
             await save_stopped(own)
             raise
@@ -128,20 +130,20 @@ async def run_graph(
     # Invoke `own`, the graph's copy with its checkpointer, until it ends or a person rejects a breakpoint. `given` is
     # the input of the next invocation.
     async def finish(own: Pregel[Any, Any, Any, Any], given: Any, options: dict[str, Any]) -> Any:
-        call_config, rounds = _with_place(config), 0
+        call_config, rounds = _checkpoint_config(config), 0
         while True:
             output = await own.ainvoke(given, call_config, **options)
             # The user's `checkpoint_id` applies only to the first invocation. Later ones resume from the newest
             # checkpoint.
-            call_config, rounds = _with_place(config, without="checkpoint_id"), rounds + 1
+            call_config, rounds = _checkpoint_config(config, without="checkpoint_id"), rounds + 1
             if interrupts := _interrupts_in(output):
                 # Sort by where each interrupt was raised, so that every pass asks in the same order.
                 ordered_interrupts = sorted(
-                    ((run.places.get(interrupt.id, ""), interrupt) for interrupt in interrupts),
+                    ((run.location_by_interrupt_id.get(interrupt.id, ""), interrupt) for interrupt in interrupts),
                     key=lambda pair: pair[0],
                 )
-                given = Command(resume=await answers_to(ordered_interrupts, rounds, None, rules))
-            elif has_breakpoints and (next_nodes := await _following(own, call_config)):
+                given = Command(resume=await ask_for_answers(ordered_interrupts, rounds, None, rules))
+            elif has_breakpoints and (next_nodes := await _next_nodes(own, call_config)):
                 if not (await ctx.wait_for_approval(f"Continue with {', '.join(next_nodes)}?", config=rules)).approved:
                     return output
                 # With None as its input, LangGraph continues after the breakpoint.
@@ -165,9 +167,9 @@ async def run_graph(
     return output
 
 
-async def _following(graph: Pregel[Any, Any, Any, Any], config: RunnableConfig) -> tuple[str, ...]:
+async def _next_nodes(graph: Pregel[Any, Any, Any, Any], config: RunnableConfig) -> tuple[str, ...]:
     """Return the names of the nodes that the graph would run next. The result is empty if the graph has ended."""
-    # A graph that runs with a `Scratch` may have no thread id, so supply a default.
+    # A graph that runs with a `ScratchSaver` may have no thread id, so supply a default.
     state = await graph.aget_state({"configurable": {"thread_id": "", **config["configurable"]}})
     return tuple(state.next)
 
@@ -180,7 +182,7 @@ def _interrupts_in(output: Any) -> list[Interrupt]:
     return list({interrupt.id: interrupt for interrupt in interrupts}.values())
 
 
-def _with_place(config: RunnableConfig | None, without: str = "") -> RunnableConfig:
+def _checkpoint_config(config: RunnableConfig | None, without: str = "") -> RunnableConfig:
     """Return a copy of the user's config that a checkpointer accepts, omitting the configurable key `without`.
 
     The copy always has ``checkpoint_ns``. The user's config may lack it, since the graph may have had no checkpointer.

@@ -2,8 +2,8 @@
 
 Importing this module patches the SDK, so that within `run_agent` each model request, tool call and session access is a
 step. The patches are in the package `_openai`; `_openai/proxies.py` explains how they work. They find the state of the
-agent's run, a `Scope`, through a context variable. This module has the outer loop: run the agent until the SDK stops
-for approvals, decide them, and continue.
+agent's run, a `AgentScope`, through a context variable. This module has the outer loop: run the agent until the SDK
+stops for approvals, decide them, and continue.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ from agents import (
 )
 
 from osprotocol.agents._decisions import ALLOW_ALL
-from osprotocol.agents._hosted import StepSettings, label_of, warn, workflow_context
+from osprotocol.agents._hosted import StepSettings, stable_label, warn, workflow_context
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai import guardrails, models, runner, tools
 from osprotocol.agents._openai.probe import require_proxied_tools
-from osprotocol.agents._openai.scope import Options, Scope, scope
-from osprotocol.agents._openai.sessions import problem_of, save_stopped
+from osprotocol.agents._openai.scope import AgentOptions, AgentScope, scope_variable
+from osprotocol.agents._openai.sessions import durability_problem_of, save_stopped
 from osprotocol.agents._openai.streamed import StreamedRun
 from osprotocol.agents._streaming import EVENTS, Stream
 from osprotocol.agents.policy import Policy
@@ -86,7 +86,7 @@ async def run_agent(
     Raises:
         InvalidOptionError: a session or a tool cannot be made durable.
     """
-    return await _run(ctx, agent, input, policy, model, tools, stream, options, Runner.run)
+    return await _run_with_approvals(ctx, agent, input, policy, model, tools, stream, options, Runner.run)
 
 
 def run_streamed(
@@ -111,11 +111,11 @@ def run_streamed(
     """
     # Called only for its check: it raises an error if a workflow calls this function outside `ctx.host`.
     workflow_context()
-    drive = partial(_run, ctx, agent, input, policy, model, tools, stream, options)
+    drive = partial(_run_with_approvals, ctx, agent, input, policy, model, tools, stream, options)
     return cast("RunResultStreaming", StreamedRun(drive))
 
 
-async def _run(
+async def _run_with_approvals(
     ctx: Context,
     agent: Agent[T],
     input: str | list[TResponseInputItem],
@@ -132,7 +132,7 @@ async def _run(
     other arguments are those of `run_agent`.
     """
     require_proxied_tools()
-    if options.get("session") is not None and (problem := problem_of(options["session"])) is not None:
+    if options.get("session") is not None and (problem := durability_problem_of(options["session"])) is not None:
         raise InvalidOptionError("run_agent.session", problem)
     given_config = options.pop("run_config", None)
     config = RunConfig(**given_config) if isinstance(given_config, dict) else given_config or RunConfig()
@@ -142,8 +142,8 @@ async def _run(
     # A model provider that was created by default above must be closed at the end. The user's own must stay open.
     owns_provider = given_config is None or (isinstance(given_config, dict) and "model_provider" not in given_config)
     effective_policy = ALLOW_ALL if policy is None else policy
-    agent_scope = Scope(
-        Options(agent.name, effective_policy, model or {}, tools or {}, stream, config.model_provider), agent.name
+    agent_scope = AgentScope(
+        AgentOptions(agent.name, effective_policy, model or {}, tools or {}, stream, config.model_provider), agent.name
     )
     agent_scope.transcript.stream = stream
     # A replay uses this content to tell this run of the agent from concurrent ones.
@@ -151,8 +151,8 @@ async def _run(
 
     async def run() -> RunResult:
         # Every pass uses the trace id of the first pass.
-        traced_config = replace(config, trace_id=config.trace_id or label_of("trace", agent.name, gen_trace_id()))
-        scope.set(agent_scope)
+        traced_config = replace(config, trace_id=config.trace_id or stable_label("trace", agent.name, gen_trace_id()))
+        scope_variable.set(agent_scope)
         input_or_state: Any = input
         while True:
             # Tell `_openai/runner.py` that the next `Runner.run` is this one, and not one that a hook or guardrail
@@ -175,7 +175,7 @@ async def _run(
                 return result
             input_or_state = result.to_state()
             # Approve or reject each pending call in the state, waiting for people where the policy requires it.
-            await agent_scope.settle(input_or_state)
+            await agent_scope.decide_interruptions(input_or_state)
 
     async def run_until_stopped() -> RunResult:
         try:

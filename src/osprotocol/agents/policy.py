@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, TypeAlias
 
 from osprotocol._runtime.adapters import workflow_run
-from osprotocol.agents._policy_keys import read_key
+from osprotocol.agents._policy_keys import parse_key
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.approval import ApprovalConfig
 
@@ -83,7 +83,7 @@ def rule_for(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> Allow |
         InvalidOptionError: the policy yields something other than a rule.
     """
     if callable(policy):
-        return _checked(policy(tool, arguments), tool)
+        return _validated(policy(tool, arguments), tool)
     return _rule_in(policy, tool) or Ask()
 
 
@@ -94,7 +94,7 @@ def _rule_in(policy: Mapping[str, Rule], tool: str, *aliases: str) -> Allow | As
     """
     exact_rule = policy.get(tool, _MISSING)
     base_key, base_rule = ("*", policy.get("*", _MISSING)) if exact_rule is _MISSING else (tool, exact_rule)
-    rule_by_key = {} if base_rule is _MISSING else {base_key: _checked(base_rule, tool)}
+    rule_by_key = {} if base_rule is _MISSING else {base_key: _validated(base_rule, tool)}
     matching, unreadable = _restrictions(policy, (tool, *aliases))
     if exact_rule is _MISSING:
         rule_by_key |= matching
@@ -113,14 +113,14 @@ def _restrictions(policy: Mapping[str, Rule], names: tuple[str, ...]) -> tuple[_
     matching: _RuleByKey = {}
     unreadable: _RuleByKey = {}
     for text, rule in policy.items():
-        key = read_key(text)
+        key = parse_key(text)
         # The caller handles "*" and exact names.
         if text in ("*", *names) or key.is_name:
             continue
         if isinstance(rule, Allow):
             _warn(f"the policy's key {text!r} allows nothing; give Allow() exact names, or use a policy function")
         elif any(map(key.matches, names)):
-            matching[text] = _checked(rule, names[0])
+            matching[text] = _validated(rule, names[0])
         elif any(map(key.mentions, names)):
             unreadable[text] = rule if isinstance(rule, Ask) else Ask()
             _warn(_UNREADABLE.format(text))
@@ -180,7 +180,7 @@ def _warn(text: str) -> None:
         run.warn(text)
 
 
-def _checked(rule: object, tool: str) -> Allow | Ask | Deny:
+def _validated(rule: object, tool: str) -> Allow | Ask | Deny:
     """Return a value from a policy if it is a valid rule, or else raise `InvalidOptionError`."""
     if not isinstance(rule, Allow | Ask | Deny):
         raise InvalidOptionError("policy", f"must give Allow(), Ask(...) or Deny(...) for {tool!r}, not {rule!r:.60}")
@@ -197,7 +197,7 @@ def _check_config(config: object, tool: str) -> None:
         raise InvalidOptionError("Ask.config", f"{problem}; pass a question as Ask(message=...)")
 
 
-class _Name(str):
+class _ComparisonSpy(str):
     """A tool name that sets its attribute `is_named` when a comparison finds it equal to another string."""
 
     __slots__ = ("is_named",)
@@ -217,12 +217,12 @@ def names(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> bool:
     """Return whether a policy refers to a tool by its exact name, rather than by a pattern or a default.
 
     This matters for tools that require an approval by themselves: only a rule that names such a tool can lift the
-    requirement. A policy function is called with a `_Name`, and counts as naming the tool if it makes an equal
+    requirement. A policy function is called with a `_ComparisonSpy`, and counts as naming the tool if it makes an equal
     comparison, as in ``tool == "pay"`` or ``tool in {"pay"}``. Other tests, such as ``tool.startswith("pay")``, are not
     detected, so the tool keeps its own requirement.
     """
     if not callable(policy):
         return tool in policy
-    name = _Name(tool)
+    name = _ComparisonSpy(tool)
     policy(name, arguments)
     return hasattr(name, "is_named")

@@ -51,29 +51,36 @@ from pydantic_ai.tools import AgentDepsT, DeferredToolRequests, DeferredToolResu
 from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
 
 from osprotocol._foundation.clock import SystemClock, to_datetime
-from osprotocol.agents._calls import Response
+from osprotocol.agents._calls import ResponseCalls
 from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
     is_hosted,
     is_old_journal,
-    label_of,
     running_step,
     setting,
+    stable_label,
     step_name,
     warn,
     workflow_context,
 )
 from osprotocol.agents._limit_keys import UserCall
-from osprotocol.agents._limits import refuse_limit, require_held_limit
+from osprotocol.agents._limits import reject_limit, require_held_limit
 from osprotocol.agents._pydantic_ai.approvals import Approvals, add_notices
 from osprotocol.agents._pydantic_ai.model import AskedInStep, results_in, said_in
 from osprotocol.agents._pydantic_ai.outermost import Outermost
 from osprotocol.agents._pydantic_ai.outputs import kind_in
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, mark_unknown_outcomes, run_of
-from osprotocol.agents._pydantic_ai.steps import InSteps, Messages, Steps, called_tool, guards_of, leave_function_step
-from osprotocol.agents._pydantic_ai.values import WithTypes
+from osprotocol.agents._pydantic_ai.steps import (
+    InSteps,
+    MessageWaiter,
+    StepBackend,
+    called_tool,
+    guards_of,
+    leave_function_step,
+)
+from osprotocol.agents._pydantic_ai.values import TypePreservingCodec
 from osprotocol.agents._pydantic_ai.warnings import warn_of_run_handler
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._transcript import Transcript
@@ -107,7 +114,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         engine_name="osprotocol",
         durable_unit_noun="step",
         durable_container_noun="workflow",
-        codec=WithTypes(),
+        codec=TypePreservingCodec(),
         # These say who opens each kind of toolset: the agent run, the first step that needs the toolset, or nobody.
         toolset_lifecycles={"function": "enter-always", "mcp": "enter-in-durable-unit", "dynamic": "enter-never"},
     )
@@ -137,8 +144,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         # `Durable` is the innermost capability. `Outermost` records what the capabilities in between do with a call.
         return CombinedCapability([Outermost(), super().for_agent(agent)])
 
-    def get_durable_operation_backend(self) -> Steps:
-        return Steps(self.name, *self._settings)
+    def get_durable_operation_backend(self) -> StepBackend:
+        return StepBackend(self.name, *self._settings)
 
     @property
     def _approvals(self) -> Approvals:
@@ -152,8 +159,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             require_held_limit(f"agent {self.name!r}", settings.get("limit"))
         if workflow_context() is not None:
             # Concurrent runs may get each other's ids on replay, so look up the id that this run had in the first pass.
-            label = label_of(f"pydantic-ai {self.name}", _content_of(ctx), label)
-        run = AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal())
+            label = stable_label(f"pydantic-ai {self.name}", _content_of(ctx), label)
+        run = AgentRun(ctx.run_id, label, ctx.deps, is_from_old_release=is_old_journal())
         run.transcript = transcript = Transcript(self._streams, self.name)
         run.hides_tokens = bool(self._streams) and any(map(_filters_stream, ctx.capabilities.values()))
         if run.hides_tokens:
@@ -185,7 +192,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         # Note that this turn's response has a draft. For a node that `agent.iter` has streamed, this hook runs after
         # the request.
         if run.transcript.unsettled:
-            run.drafted_step = ctx.run_step
+            run.drafted_turn = ctx.run_step
         # An agent run is a graph. It starts with a `UserPromptNode`, and then a `ModelRequestNode` and a
         # `CallToolsNode` alternate.
         if isinstance(node, UserPromptNode) and self.in_durable_context:
@@ -202,7 +209,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             # This is the response as all hooks have left it. Record the calls that they removed as blocked.
             run.calls.block_all_but(message.calls)
             # A hook has answered in place of the model, so no step has created a draft.
-            if self._streams and ctx.run_step != run.drafted_step:
+            if self._streams and ctx.run_step != run.drafted_turn:
                 run.transcript.draft((step_name(f"{self.name}.model"), f"{run.label}/{ctx.run_step}"))
             run.transcript.settle(message)
         return await super().before_node_run(ctx, node=node)
@@ -212,11 +219,11 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     ) -> ModelResponse:
         self._approvals.match_journal(ctx, response.tool_calls)
         run, message = run_of(ctx), said_in(response)
-        run.calls, run.results = Response([run.label, ctx.run_step], message.calls), {}
+        run.calls, run.results = ResponseCalls([run.label, ctx.run_step], message.calls), {}
         # A draft without a step was replayed, so an earlier pass has already streamed this response.
         for draft in run.transcript.unsettled[-1:]:
             if draft.step is None and not run.hides_tokens:
-                draft.assume(message)
+                draft.set_content(message)
         return await super().after_model_request(ctx, request_context=request_context, response=response)
 
     def get_default_run_id(self) -> str | None:
@@ -237,7 +244,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         await current_context().sleep(seconds)
 
     def external_event_waiter(self) -> ExternalEventWaiter:
-        return Messages(self.name, (current_run.get() or AgentRun()).label or "")
+        return MessageWaiter(self.name, (current_run.get() or AgentRun()).label or "")
 
     def get_wrapper_model(self, model: Model) -> Model | None:
         step = running_step()
@@ -247,7 +254,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: RawToolArgs
     ) -> RawToolArgs:
         # `Approvals` needs the definition later, when the tool may be missing from `ctx.tools`.
-        run_of(ctx).called[call.tool_name] = tool_def
+        run_of(ctx).called_tools[call.tool_name] = tool_def
         return await super().before_tool_validate(ctx, call=call, tool_def=tool_def, args=args)
 
     async def wrap_tool_execute(
@@ -267,7 +274,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
                 return await execute()
             # A tool with ``durable=False`` is not a step. It runs again in every pass, and may make steps of its own.
             limit = self._settings[1].get(call.tool_name, {}).get("limit")
-            refuse_limit(call.tool_name, limit, "it has durable=False")
+            reject_limit(call.tool_name, limit, "it has durable=False")
 
             # A separate `ctx.host` keeps the tool's steps, such as those of an inner agent, apart from those of other
             # calls.
@@ -280,7 +287,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     async def before_tool_execute(
         self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: ValidatedToolArgs
     ) -> ValidatedToolArgs:
-        await self._approvals.confirm(ctx, call, args)
+        await self._approvals.confirm_arguments(ctx, call, args)
         return await super().before_tool_execute(ctx, call=call, tool_def=tool_def, args=args)
 
     def get_wrapper_toolset(self, toolset: AbstractToolset[AgentDepsT]) -> AbstractToolset[AgentDepsT] | None:
@@ -295,7 +302,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         )
 
     async def prepare_tools(self, ctx: RunContext[AgentDepsT], tool_defs: list[ToolDefinition]) -> list[ToolDefinition]:
-        tools = [self._approvals.marked(ctx, tool) for tool in await super().prepare_tools(ctx, tool_defs)]
+        tools = [self._approvals.mark_tool(ctx, tool) for tool in await super().prepare_tools(ctx, tool_defs)]
         # This agent may have to wait for people, which is impossible if it runs inside the step of an outer agent's
         # function.
         if callable(self._policy) or any(tool.kind == "unapproved" for tool in tools):
@@ -305,7 +312,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     async def handle_deferred_tool_calls(
         self, ctx: RunContext[AgentDepsT], *, requests: DeferredToolRequests
     ) -> DeferredToolResults | None:
-        return await self._approvals.answer(ctx, requests)
+        return await self._approvals.decide_deferred(ctx, requests)
 
     async def before_output_validate(
         self, ctx: RunContext[AgentDepsT], *, output_context: OutputContext, output: RawOutput

@@ -3,7 +3,7 @@
 An entry is one item of Celery's setting `beat_schedule`. For each entry, `Beat` defines a task of this library that
 sends the entry's message, so the message is sent once however many workers run. If the entry's timing can be written as
 a rule (a cron expression or an interval), that task gets a declared schedule and the engine starts it. Any other entry
-is custom: `_bridge.py` calls `Beat.ask` in a loop to find out when it is due.
+is custom: `_bridge.py` calls `Beat.poll_custom_entry` in a loop to find out when it is due.
 """
 
 from __future__ import annotations
@@ -23,23 +23,23 @@ from celery.beat import ScheduleEntry, Scheduler, Service
 
 import osprotocol
 from osprotocol import Client, Task, current_step
-from osprotocol.celery._messages import KEY, OWN_QUEUE, name_for, title_for
-from osprotocol.celery._settings import django_apps, has_own_scheduler
+from osprotocol.celery._messages import BRIDGE_QUEUE, KEY_PROPERTY, name_for, title_for
+from osprotocol.celery._settings import django_apps, has_custom_scheduler
 from osprotocol.errors import ScheduleNotFoundError
 
 T = TypeVar("T")
 _log = logging.getLogger("osprotocol")
-_KEEP = timedelta(hours=1)
+_RUN_RETENTION = timedelta(hours=1)
 """How long the runs that send entries are kept."""
-_WAIT = "celery-wait"
+_WAIT_LABEL = "celery-wait"
 """The label of a custom entry's run that holds the seconds to wait before the entry's schedule is checked again."""
-_LAST_AT = "celery-last-at"
+_LAST_DUE_LABEL = "celery-last-at"
 """The label of a custom entry's run that holds the time of the previous run.
 
 It keeps the idempotency keys of the entry's messages unique. If an entry is removed and added again, its new runs have
 the same IDs as the deleted ones.
 """
-_FIRST = "first"
+_FIRST_RUN_KEY = "first"
 """The idempotency key of a custom entry's first run, which sends nothing and only records a starting time."""
 
 
@@ -56,13 +56,13 @@ def rule_of(schedule: Any) -> str | timedelta | None:
     if type(schedule) is not schedules.crontab or schedule.app.conf.beat_cron_starting_deadline is not None:
         return None
     fields = schedule.minute, schedule.hour, schedule.day_of_month, schedule.month_of_year, schedule.day_of_week
-    cron_fields = [_field(sorted(values), size) for values, size in zip(fields, (60, 24, 31, 12, 7), strict=True)]
+    cron_fields = [_cron_field(sorted(values), size) for values, size in zip(fields, (60, 24, 31, 12, 7), strict=True)]
     # If both the day of the month and the weekday are restricted, Celery needs both to match, but cron only one. The
     # zone must also have an IANA name, which a `ZoneInfo` has in `key`.
     return " ".join(cron_fields) if "*" in (cron_fields[2], cron_fields[4]) and hasattr(schedule.tz, "key") else None
 
 
-def _field(values: list[int], size: int) -> str:
+def _cron_field(values: list[int], size: int) -> str:
     """Return the cron field for the sorted `values`, such as ``*/15`` or ``1,5``.
 
     `size` is the number of possible values of the field.
@@ -84,23 +84,25 @@ def entries_of(app: Any) -> dict[str, Any]:
     The result includes Celery's built-in entries, such as the cleanup of the result backend. It is empty if the
     settings name a custom scheduler, since ``celery beat`` then sends everything.
     """
-    if has_own_scheduler(app):
+    if has_custom_scheduler(app):
         return {}
     scheduler = Scheduler(app, lazy=True)
-    scheduler.merge_inplace({name: entry for name, entry in app.conf.beat_schedule.items() if not _needs_table(entry)})
+    scheduler.merge_inplace(
+        {name: entry for name, entry in app.conf.beat_schedule.items() if not _needs_django_celery_beat(entry)}
+    )
     scheduler.install_default_entries(app.conf.beat_schedule)
     return dict(scheduler.schedule)
 
 
-def _has_table() -> bool:
+def _has_django_celery_beat() -> bool:
     """Return whether django-celery-beat, which keeps periodic tasks in a database table, is an installed app."""
     apps = django_apps()
     return apps is not None and bool(apps.is_installed("django_celery_beat"))
 
 
-def _needs_table(entry: Any) -> bool:
+def _needs_django_celery_beat(entry: Any) -> bool:
     """Return whether an entry has fields that only django-celery-beat understands, such as `one_off`."""
-    return _has_table() and bool(dict(entry).keys() - signature(ScheduleEntry).parameters.keys())
+    return _has_django_celery_beat() and bool(dict(entry).keys() - signature(ScheduleEntry).parameters.keys())
 
 
 def _handlers_of(signal: Any) -> list[Any]:
@@ -109,7 +111,7 @@ def _handlers_of(signal: Any) -> list[Any]:
     return [handler for handler in handlers if not str(handler.__module__).startswith(f"{__package__}.")]
 
 
-def _prepares_workers(handler: Any) -> bool:
+def _is_worker_start_handler(handler: Any) -> bool:
     """Return whether a handler is also connected to a signal that Celery sends when a worker starts.
 
     Such a handler of `beat_init` is safe to call in every worker. Other handlers may rely on there being a single beat
@@ -121,15 +123,15 @@ def _prepares_workers(handler: Any) -> bool:
 
 def _warn_of_what_needs_beat(app: Any) -> None:
     """Log a warning for each part of the application that works only with ``celery beat``."""
-    if _has_table():
+    if _has_django_celery_beat():
         _log.warning(
             "workers do not read the table of django-celery-beat: if you use it, keep 'celery beat -S django' running"
         )
     for name, entry in app.conf.beat_schedule.items():
-        if _needs_table(entry):
+        if _needs_django_celery_beat(entry):
             _log.warning("workers do not send %r of beat_schedule: only django-celery-beat can read its fields", name)
     for handler in _handlers_of(signals.beat_init):
-        if not _prepares_workers(handler):
+        if not _is_worker_start_handler(handler):
             _log.warning(
                 "workers do not call %s, a handler of the signal beat_init; "
                 "if every worker may call it, as to set up Sentry, connect it to celeryd_init too",
@@ -137,7 +139,7 @@ def _warn_of_what_needs_beat(app: Any) -> None:
             )
 
 
-class _Sender(Scheduler):
+class _EntrySender(Scheduler):
     """A scheduler that sends a single entry through Celery's `apply_entry`, which Sentry's cron monitor wraps."""
 
     _error: Exception | None = None
@@ -145,11 +147,11 @@ class _Sender(Scheduler):
     def send(self, entry: Any, key: str) -> None:
         """Send the entry's message with the idempotency key `key`, and raise the error if that fails."""
         headers = dict(entry.options.get("headers") or {})  # Copy the headers, because monitors write into them.
-        if _has_table():
+        if _has_django_celery_beat():
             # django-celery-beat sets this header too, and django-celery-results reads it.
             headers["periodic_task_name"] = entry.name
         keyed_entry = copy(entry)
-        keyed_entry.options = entry.options | {KEY: key, "headers": headers}
+        keyed_entry.options = entry.options | {KEY_PROPERTY: key, "headers": headers}
         self.apply_entry(keyed_entry, producer=None)
         if self._error is not None:
             raise self._error
@@ -166,19 +168,20 @@ class Beat:
     """Defines a task for each entry of a Celery application. The task sends the entry's message.
 
     Attributes:
-        custom: the entries that have no rule, each with its task. The caller must poll them with `ask`.
+        custom_entries: the entries that have no rule, each with its task. The caller must poll them with
+            `poll_custom_entry`.
     """
 
     def __init__(self, app: Any) -> None:
         self._app = app
         self._prefix = workflow_name(app, "")
         self._scheduler = Scheduler(app, schedule=entries_of(app), lazy=True)
-        self._uncalled_handlers = list(filter(_prepares_workers, _handlers_of(signals.beat_init)))
+        self._uncalled_handlers = list(filter(_is_worker_start_handler, _handlers_of(signals.beat_init)))
         """The handlers of `beat_init` that this worker has yet to call before its first send."""
         self._init_lock = threading.Lock()
-        if not has_own_scheduler(app):
+        if not has_custom_scheduler(app):
             _warn_of_what_needs_beat(app)
-        self.custom: list[tuple[Any, Task[..., None, Any]]] = []
+        self.custom_entries: list[tuple[Any, Task[..., None, Any]]] = []
         for entry in self._scheduler.schedule.values():
             self._define(entry)
 
@@ -189,18 +192,19 @@ class Beat:
             """Send a periodic task of Celery."""
             if is_due:
                 step = current_step()
-                key = step.idempotency_key + step.labels.get(_LAST_AT, "")
+                key = step.idempotency_key + step.labels.get(_LAST_DUE_LABEL, "")
                 await _in_thread(lambda: self._send(entry, key))
 
         name = workflow_name(self._app, entry.name)
         title = title_for(str(entry.name))
         rule = rule_of(entry.schedule)
         zone = entry.schedule.tz if isinstance(rule, str) else None
-        # The last run of a custom entry records when it was last due, so it must not expire. `ask` prunes those runs.
-        keep = None if rule is None else _KEEP
-        defined = osprotocol.task(name=name, title=title, queue=OWN_QUEUE, schedule=rule, zone=zone, keep=keep)(send)
+        # The last run of a custom entry records when it was last due, so it must not expire. `poll_custom_entry` prunes
+        # those runs.
+        keep = None if rule is None else _RUN_RETENTION
+        defined = osprotocol.task(name=name, title=title, queue=BRIDGE_QUEUE, schedule=rule, zone=zone, keep=keep)(send)
         if rule is None:
-            self.custom.append((entry, defined))
+            self.custom_entries.append((entry, defined))
 
     def _send(self, entry: Any, key: str) -> None:
         # Call the handlers only at the first send. Celery's worker calls them when it starts, and must be the first to
@@ -208,7 +212,7 @@ class Beat:
         with self._init_lock:
             while self._uncalled_handlers:
                 self._call_handler(self._uncalled_handlers.pop(0))
-        _Sender(self._app, lazy=True).send(entry, key)
+        _EntrySender(self._app, lazy=True).send(entry, key)
 
     def _call_handler(self, handler: Any) -> None:
         """Call a handler of `beat_init` with the arguments that ``celery beat`` would pass."""
@@ -219,7 +223,7 @@ class Beat:
         except Exception:  # noqa: BLE001 - Celery also continues after a handler's error
             _log.exception("the handler %r of beat_init failed", handler)
 
-    async def ask(self, client: Client, entry: Any, send: Task[..., None, Any]) -> float:
+    async def poll_custom_entry(self, client: Client, entry: Any, send: Task[..., None, Any]) -> float:
         """Start the task `send` if a custom entry is due, and return the seconds until the next check.
 
         Every worker calls this. The workers share no state except the newest run of `send`, whose creation time is when
@@ -228,7 +232,7 @@ class Beat:
         runs = (await client.runs(workflow=send.name, limit=1)).items
         if not runs:
             # The argument is `is_due`: the first run sends nothing.
-            await client.start(send.with_options(key=_FIRST), False)
+            await client.start(send.with_options(key=_FIRST_RUN_KEY), False)
             return 0
         if runs[0].ended_at is None:
             # The newest run has not ended. Check again soon, and sooner if it is already executing.
@@ -236,14 +240,16 @@ class Beat:
         last_due_at = runs[0].created_at.astimezone(entry.app.timezone)
         # As in Celery, `is_due` is not called again before the delay that it last returned has passed. Some schedules
         # rely on that.
-        if (wait_s := float(runs[0].labels.get(_WAIT, 0)) - (entry.app.now() - runs[0].created_at).total_seconds()) > 0:
+        if (
+            wait_s := float(runs[0].labels.get(_WAIT_LABEL, 0)) - (entry.app.now() - runs[0].created_at).total_seconds()
+        ) > 0:
             return wait_s
         is_due, next_check_s = await _in_thread(lambda: entry.schedule.is_due(last_due_at))
         wait_s = float(min(next_check_s or self._scheduler.max_interval, self._scheduler.max_interval))
         if is_due:  # All workers derive the same key from the newest run, so only one new run starts.
-            labels = {_WAIT: f"{wait_s:g}", _LAST_AT: f"{last_due_at.timestamp():.3f}"}
+            labels = {_WAIT_LABEL: f"{wait_s:g}", _LAST_DUE_LABEL: f"{last_due_at.timestamp():.3f}"}
             await client.start(send.with_options(key=f"after {runs[0].id}", labels=labels))
-            await client.prune(older_than=_KEEP, workflow=send.name)
+            await client.prune(older_than=_RUN_RETENTION, workflow=send.name)
         return wait_s
 
     async def delete_removed(self, client: Client, workflows_with_runs: Iterable[str]) -> None:
@@ -261,7 +267,7 @@ class Beat:
         if not served:
             return
         for name in senders_with_runs - served:
-            await _forget_last_run(client, name)
+            await _delete_custom_runs(client, name)
         for schedule in entry_schedules:
             if schedule.name not in served:
                 await client.cancel_many(workflow=schedule.name, status="pending", reason="removed from beat_schedule")
@@ -269,14 +275,14 @@ class Beat:
                     await schedule.delete()
 
 
-async def _forget_last_run(client: Client, name: str) -> None:
+async def _delete_custom_runs(client: Client, name: str) -> None:
     """Delete the runs of the task `name` if it belongs to a custom entry.
 
     Otherwise an entry that is added again would count from its old run, and repeat what ``celery beat`` has sent
     meanwhile.
     """
     runs = (await client.runs(workflow=name, limit=1)).items
-    is_custom = any(_WAIT in run.labels or run.idempotency_key == _FIRST for run in runs)
+    is_custom = any(_WAIT_LABEL in run.labels or run.idempotency_key == _FIRST_RUN_KEY for run in runs)
     if is_custom:
         await client.cancel_many(workflow=name, status="pending", reason="removed from beat_schedule")
         await client.prune(older_than=0, workflow=name)

@@ -25,7 +25,7 @@ from kombu.utils import json
 
 from osprotocol import blocking
 from osprotocol.celery._beat import entries_of, rule_of, workflow_name
-from osprotocol.celery._settings import has_own_scheduler, uses_bridge
+from osprotocol.celery._settings import has_custom_scheduler, uses_bridge
 from osprotocol.errors import EngineError
 
 _log = logging.getLogger("celery.beat")
@@ -40,29 +40,29 @@ def guard_beat() -> None:
 
     `Transport` calls this whenever it is created. Only the first call has an effect.
     """
-    signals.beat_init.connect(_guard)
+    signals.beat_init.connect(_install_guard)
     # When beat prints no banner, as with --quiet, it loads the transport only after it has sent `beat_init`. The
     # garbage collector is then the only way to find the running `Service`: every instance refers to its class.
     for service in gc.get_referrers(Service, *Service.__subclasses__()):
         if issubclass(type(service), Service) and "scheduler" in vars(service):
-            _guard(service)
+            _install_guard(service)
 
 
-def _guard(sender: Any, **_: Any) -> None:
+def _install_guard(sender: Any, **_: Any) -> None:
     """Wrap the scheduler of `sender`, which is beat's `Service`, in the guard for its kind. Receives `beat_init`."""
-    if not uses_bridge(sender.app) or has_own_scheduler(sender.app):
+    if not uses_bridge(sender.app) or has_custom_scheduler(sender.app):
         return
     scheduler = sender.scheduler
     if type(scheduler) in (Scheduler, PersistentScheduler):
-        _ForgottenBeat(scheduler)
+        _DefaultSchedulerGuard(scheduler)
     # These attributes identify the scheduler of django-celery-beat without importing that package.
     elif hasattr(scheduler, "Model") and hasattr(scheduler, "Changes"):
-        _DjangoBeat(scheduler)
+        _DjangoSchedulerGuard(scheduler)
     else:
-        _CustomBeat(scheduler)
+        _CustomSchedulerGuard(scheduler)
 
 
-class _Guard:
+class _SchedulerGuard:
     """Replaces a scheduler's two send methods with versions that skip the entries which workers send.
 
     Creating a guard installs it. Celery calls `apply_entry` for each due entry, and that method calls `apply_async` to
@@ -100,7 +100,7 @@ class _Guard:
         raise NotImplementedError
 
 
-class _ForgottenBeat(_Guard):
+class _DefaultSchedulerGuard(_SchedulerGuard):
     """Guards Celery's default scheduler, which workers replace. It skips every declared entry and logs an error."""
 
     def _is_left_to_workers(self, entry: Any) -> bool:
@@ -110,7 +110,7 @@ class _ForgottenBeat(_Guard):
         return True
 
 
-class _CustomBeat(_Guard):
+class _CustomSchedulerGuard(_SchedulerGuard):
     """Guards a scheduler given with ``-S``, which takes an entry over from the workers while its own copy is edited."""
 
     def __init__(self, scheduler: Any) -> None:
@@ -186,7 +186,7 @@ class _CustomBeat(_Guard):
             _log.warning("%r differs from beat_schedule, so this scheduler takes it over from the workers", name)
 
 
-class _DjangoBeat(_CustomBeat):
+class _DjangoSchedulerGuard(_CustomSchedulerGuard):
     """Guards the scheduler of django-celery-beat, and polls its table for edits.
 
     Comparing only the due entries would not be enough, because a disabled or postponed entry does not become due.
@@ -249,7 +249,7 @@ def _has_options(row: Any, options: dict[str, Any]) -> bool:
 def _is_copy(entry: Any, declared: Any) -> bool:
     """Return whether two entries make the same call at the same times."""
     calls = [[compared.task, list(compared.args or ()), compared.kwargs] for compared in (entry, declared)]
-    return _is_same_value(*calls) and _times_of(entry.schedule) == _times_of(declared.schedule)
+    return _is_same_value(*calls) and _timing_of(entry.schedule) == _timing_of(declared.schedule)
 
 
 def _is_same_value(stored: Any, declared: Any) -> bool:
@@ -260,7 +260,7 @@ def _is_same_value(stored: Any, declared: Any) -> bool:
         return False
 
 
-def _times_of(schedule: Any) -> object:
+def _timing_of(schedule: Any) -> object:
     """Return a comparable form of a schedule's timing, since its stored copy may be of another class.
 
     Schedules of an unknown kind are compared only by their class.

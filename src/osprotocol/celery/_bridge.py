@@ -25,21 +25,29 @@ import osprotocol
 from osprotocol import Client, RunSnapshot
 from osprotocol._blocking.bridge import input_of
 from osprotocol.celery._beat import Beat, close_connections, served_workflows
-from osprotocol.celery._messages import CANCELLED, FRESH_S, ID, OWN_QUEUE, REVOKE, Hidden, name_for
+from osprotocol.celery._messages import (
+    BRIDGE_QUEUE,
+    CANCELLED_WORKFLOW,
+    MAX_REVOCATION_LAG_S,
+    REVOKE_WORKFLOW,
+    TASK_ID_LABEL,
+    Hidden,
+    name_for,
+)
 from osprotocol.celery._prefetch import Prefetch
 from osprotocol.celery._process import CeleryProcess
 from osprotocol.celery._requirements import WORKER_INTERNALS, check_celery
 from osprotocol.celery._settings import autoscale_maximum, errors_of, warnings_of
-from osprotocol.celery._tasks import BY_CELERY, Tasks, is_not_logged_by_celery
+from osprotocol.celery._tasks import BY_CELERY, BridgeTasks, is_not_logged_by_celery
 from osprotocol.errors import EngineError, InvalidOptionError, RunNotFoundError
 
 _log = logging.getLogger("osprotocol")
-_POLL_S = 0.5
-"""The shortest interval between two regular reads of a `Feed`."""
+_MIN_POLL_INTERVAL_S = 0.5
+"""The shortest interval between two regular reads of a `RunPoller`."""
 _OVERLAP = timedelta(seconds=30)
 """How far each read reaches back before the previous read, to allow for late commits and clocks that differ."""
 _UNFINISHED = ("pending", "in-progress", "awaiting")
-_CANCELS_KEPT = timedelta(days=7)
+_CANCEL_RETENTION = timedelta(days=7)
 """How far back a new worker looks for cancelled runs, and how long the runs that announce them are kept.
 
 The two are equal, so that the idempotency key of an announcement prevents a second one.
@@ -64,7 +72,7 @@ def load_app(name: str) -> Any:
     return app
 
 
-class Feed:
+class RunPoller:
     """Polls for the runs that match a filter, and passes each new run to a function once.
 
     Args:
@@ -77,9 +85,9 @@ class Feed:
     def __init__(
         self, handle: Callable[[RunSnapshot], Awaitable[None]], time_filter: str, lookback: timedelta, **filters: str
     ) -> None:
-        self._handle, self._since, self._only = handle, time_filter, filters
-        self._after = datetime.now(UTC) - lookback
-        self._seen: set[str] = set()
+        self._handle, self._time_filter, self._filters = handle, time_filter, filters
+        self._window_start = datetime.now(UTC) - lookback
+        self._seen_ids: set[str] = set()
         """The IDs of the handled runs that the next read may return again."""
         self._lock = asyncio.Lock()
         self._read_at = -inf
@@ -89,17 +97,17 @@ class Feed:
         """Handle all new runs, and return the seconds until the next read."""
         async with self._lock:
             now = datetime.now(UTC)
-            self._seen = await self._read(client, stops_at_seen=False)
-            self._after = now - _OVERLAP
+            self._seen_ids = await self._read(client, stops_at_seen=False)
+            self._window_start = now - _OVERLAP
         # Wait ten times as long as the read took, so that a slow database is polled less often.
-        return min(max(_POLL_S, 10 * (time.monotonic() - self._read_at)), 10)
+        return min(max(_MIN_POLL_INTERVAL_S, 10 * (time.monotonic() - self._read_at)), 10)
 
     async def catch_up(self, client: Client) -> None:
-        """Handle the newest runs, unless a read began within the last `FRESH_S` seconds.
+        """Handle the newest runs, unless a read began within the last `MAX_REVOCATION_LAG_S` seconds.
 
         This is called before each task, so it saves time by stopping at the first run that was already handled.
         """
-        if self._read_at < (fresh_since := time.monotonic() - FRESH_S):
+        if self._read_at < (fresh_since := time.monotonic() - MAX_REVOCATION_LAG_S):
             async with self._lock:
                 # Check again, since another caller may have read while this one waited for the lock.
                 if self._read_at < fresh_since:
@@ -108,13 +116,13 @@ class Feed:
     async def _read(self, client: Client, *, stops_at_seen: bool) -> set[str]:
         """Handle the unseen runs, newest first, and return the IDs of all runs that were listed."""
         began_at, listed_ids = time.monotonic(), set()
-        filters: dict[str, Any] = {**self._only, self._since: self._after}
+        filters: dict[str, Any] = {**self._filters, self._time_filter: self._window_start}
         async for run in client.runs(**filters):
             listed_ids.add(run.id)
-            if run.id not in self._seen:
+            if run.id not in self._seen_ids:
                 with suppress(RunNotFoundError):
                     await self._handle(run)
-                self._seen.add(run.id)
+                self._seen_ids.add(run.id)
             elif stops_at_seen:
                 break
         self._read_at = began_at
@@ -124,7 +132,7 @@ class Feed:
 class Bridge:
     """Starts Celery's worker, and defines the tasks and schedules that feed it.
 
-    Call `prepare` before the client connects, `follow` once it has connected, and `aclose` after it has closed.
+    Call `prepare` before the client connects, `attach` once it has connected, and `aclose` after it has closed.
     `prepare` sets all attributes except `celery`.
 
     Args:
@@ -153,47 +161,49 @@ class Bridge:
     async def prepare(self) -> None:
         """Wait until Celery's worker is ready, and define its tasks. Call this before the client connects."""
         ready = await self.celery.wait_until_ready()
-        self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), OWN_QUEUE]
+        self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), BRIDGE_QUEUE]
         self._can_prefetch, self.description = ready.is_prefork, ready.description
         self._jobs: list[asyncio.Task[None]] = []
         self._client: asyncio.Future[Client] = asyncio.Future()
-        self._revocations = Feed(
-            self._on_revocation, "started_after", timedelta(seconds=REVOKE_EXPIRES), workflow=REVOKE
+        self._revocations = RunPoller(
+            self._on_revocation, "started_after", timedelta(seconds=REVOKE_EXPIRES), workflow=REVOKE_WORKFLOW
         )
-        self._tasks = Tasks(self.celery, self.queues[0], self._catch_up)
+        self._tasks = BridgeTasks(self.celery, self.queues[0], self._catch_up)
         _log.addFilter(is_not_logged_by_celery)
         for task_name, (acks_late, per_second) in ready.tasks.items():
             self._tasks.define(task_name, acks_late, per_second)
 
         # The run has nothing to do. It only stores its input, which `_on_revocation` reads in every worker.
-        @osprotocol.task(name=REVOKE, queue=OWN_QUEUE)
+        @osprotocol.task(name=REVOKE_WORKFLOW, queue=BRIDGE_QUEUE)
         async def revoke(args: str, kwargs: str, message: Hidden) -> None:
             """A revocation of Celery tasks. Every worker reads it."""
 
-        @osprotocol.task(name=CANCELLED, queue=OWN_QUEUE, keep=_CANCELS_KEPT, retry=5)
+        @osprotocol.task(name=CANCELLED_WORKFLOW, queue=BRIDGE_QUEUE, keep=_CANCEL_RETENTION, retry=5)
         async def announce(run_id: str) -> None:
             """Tell Celery's result backend and signals that the run of a task was cancelled."""
             with suppress(RunNotFoundError):
-                outcome = await self.celery.ask("announce_cancel", await self._message_of(run_id))
+                outcome = await self.celery.call("announce_cancel", await self._message_of(run_id))
                 if outcome["state"] == states.FAILURE:
                     raise RuntimeError(f"{outcome['error']}: {outcome.get('text')}")
 
         self._announce = announce
 
-    def follow(self, client: Client, resize: Callable[[int], None]) -> None:
+    def attach(self, client: Client, resize: Callable[[int], None]) -> None:
         """Start the background jobs that poll the database and watch Celery's worker, until `aclose` is called.
 
         `resize` sets the number of the worker's threads, and thereby how many Celery tasks it takes at once.
         """
         if self._can_prefetch:
             self._tasks.prefetch = Prefetch(self.pool_size, resize)
-        pulse = self.celery.pulse
+        pulse = self.celery.heartbeat
         pulse.on_change = lambda: resize(0 if pulse.is_silent() else self.pool_size)
-        self.celery.tell("announce_ready")
+        self.celery.send("announce_ready")
         self._client.set_result(client)
-        cancels = Feed(self._on_cancel, "ended_after", _CANCELS_KEPT, status="cancelled")
-        jobs: list[Callable[[Client], Awaitable[float]]] = [self._revocations.read, cancels.read, self._tidy]
-        jobs += [partial(self._beat.ask, entry=entry, send=send) for entry, send in self._beat.custom]
+        cancels = RunPoller(self._on_cancel, "ended_after", _CANCEL_RETENTION, status="cancelled")
+        jobs: list[Callable[[Client], Awaitable[float]]] = [self._revocations.read, cancels.read, self._clean_up]
+        jobs += [
+            partial(self._beat.poll_custom_entry, entry=entry, send=send) for entry, send in self._beat.custom_entries
+        ]
         self._jobs = [asyncio.create_task(_repeat(partial(job, client))) for job in jobs]
         self._jobs.append(asyncio.create_task(_repeat(pulse.check)))
 
@@ -212,7 +222,7 @@ class Bridge:
         return client
 
     async def _connected(self) -> Client:
-        # Steps can begin before `follow` supplies the client. The shield keeps a cancelled step from cancelling the
+        # Steps can begin before `attach` supplies the client. The shield keeps a cancelled step from cancelling the
         # future that all steps share.
         return await asyncio.shield(self._client)
 
@@ -222,16 +232,21 @@ class Bridge:
         return str(arguments["message"])
 
     async def _on_revocation(self, run: RunSnapshot) -> None:
-        self.celery.tell("control", await self._message_of(run.id))
+        self.celery.send("control", await self._message_of(run.id))
 
     async def _on_cancel(self, run: RunSnapshot) -> None:
         """Start the task that notifies Celery of a cancelled run. All workers use the same key, so it runs once."""
         # Announce only Celery tasks in this worker's queues. Celery already knows of a cancel that it has caused, and a
         # run with a successor continues in that other run.
-        if ID in run.labels and run.queue in self.queues and run.cancelled_by != BY_CELERY and not run.successor:
+        if (
+            TASK_ID_LABEL in run.labels
+            and run.queue in self.queues
+            and run.cancelled_by != BY_CELERY
+            and not run.successor
+        ):
             await (await self._connected()).start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
 
-    async def _tidy(self, client: Client) -> float:
+    async def _clean_up(self, client: Client) -> float:
         """Adopt the tasks that no worker knows, and delete removed periodic tasks.
 
         A run of an unknown task would wait forever. Once the task is defined here, its message reaches Celery, which
@@ -242,7 +257,7 @@ class Bridge:
         unfinished_workflows = {count.workflow for count in counts if any(map(count.runs.get, _UNFINISHED))}
         for name in unfinished_workflows - await served_workflows(client) - self._tasks.names:
             runs = (await client.runs(workflow=name, status=_UNFINISHED)).items
-            if any(ID in run.labels and run.queue in self.queues for run in runs):
+            if any(TASK_ID_LABEL in run.labels and run.queue in self.queues for run in runs):
                 self._tasks.define(name)
         await self._beat.delete_removed(client, [count.workflow for count in counts])
         # Spend about one percent of the time on these queries.

@@ -1,8 +1,8 @@
 """Carries out Celery's remote control commands `ping`, `inspect` and `revoke` in the process that sends them.
 
 With a broker, Celery broadcasts such a command and each worker replies. Here `_transport.py` passes the command to
-`send`, which builds the replies from the database. A revocation is stored as a run, for which every worker polls (see
-`_bridge.py`).
+`execute_command`, which builds the replies from the database. A revocation is stored as a run, for which every worker
+polls (see `_bridge.py`).
 """
 
 from __future__ import annotations
@@ -16,13 +16,21 @@ from kombu.matcher import match
 from kombu.utils import json
 
 from osprotocol import BlockingClient, blocking
-from osprotocol.celery._messages import FRESH_S, ID, OWN_QUEUE, REVOKE, label_for, readable, remote
-from osprotocol.celery._monitoring import INSPECTIONS, healthy_workers, inspect, node_of
+from osprotocol.celery._messages import (
+    BRIDGE_QUEUE,
+    MAX_REVOCATION_LAG_S,
+    REVOKE_WORKFLOW,
+    TASK_ID_LABEL,
+    label_for,
+    storable_text,
+    stub_workflow,
+)
+from osprotocol.celery._monitoring import INSPECTIONS, healthy_workers, inspect, node_name_of
 from osprotocol.errors import InvalidTransitionError
 from osprotocol.protocol.events import WorkerInfo
 
 
-def send(channel: Any, command: dict[str, Any]) -> list[dict[str, Any]]:
+def execute_command(channel: Any, command: dict[str, Any]) -> list[dict[str, Any]]:
     """Carry out a remote control command, and return a reply of the form ``{node name: answer}`` for each worker.
 
     Args:
@@ -35,7 +43,7 @@ def send(channel: Any, command: dict[str, Any]) -> list[dict[str, Any]]:
     """
     method = command["method"]
     if method in INSPECTIONS:
-        return inspect(channel, method, command["arguments"], _addressed(command))
+        return inspect(channel, method, command["arguments"], _addressed_workers(command))
     if method in ("revoke", "terminate", "revoke_by_stamped_headers"):
         _revoke(command)
     elif method != "ping":
@@ -43,24 +51,24 @@ def send(channel: Any, command: dict[str, Any]) -> list[dict[str, Any]]:
             f"osprotocol.celery does not support the remote control command {method!r}, only revoke, ping, "
             f"{', '.join(INSPECTIONS)}; use 'osp workers', 'osp list' or the console"
         )
-    nodes = map(node_of, _addressed(command)) if command.get("reply_to") else []
-    return [{node: {"ok": "pong" if method == "ping" else _flagged(**command["arguments"])}} for node in nodes]
+    nodes = map(node_name_of, _addressed_workers(command)) if command.get("reply_to") else []
+    return [{node: {"ok": "pong" if method == "ping" else _revocation_reply(**command["arguments"])}} for node in nodes]
 
 
-def _flagged(task_id: Any = None, headers: Any = None, terminate: bool = False, **_: Any) -> str:
+def _revocation_reply(task_id: Any = None, headers: Any = None, terminate: bool = False, **_: Any) -> str:
     """Return the text with which a Celery worker confirms a revocation that has these arguments."""
     if headers is None:
         return f"tasks {set(maybe_list(task_id) or ())} flagged as revoked"
     return f"headers {headers} flagged as revoked{'' if terminate else ', but not terminated'}"
 
 
-def _addressed(command: dict[str, Any]) -> list[WorkerInfo]:
+def _addressed_workers(command: dict[str, Any]) -> list[WorkerInfo]:
     """Return the healthy workers that a command is for."""
     workers = healthy_workers()
     if command["destination"]:
-        return [worker for worker in workers if node_of(worker) in command["destination"]]
+        return [worker for worker in workers if node_name_of(worker) in command["destination"]]
     if command["matcher"]:
-        return [worker for worker in workers if match(node_of(worker), command["pattern"], command["matcher"])]
+        return [worker for worker in workers if match(node_name_of(worker), command["pattern"], command["matcher"])]
     return workers
 
 
@@ -69,19 +77,19 @@ def _revoke(command: dict[str, Any]) -> None:
     from celery.worker.state import REVOKE_EXPIRES
 
     client, command_json = blocking(detached=True), json.dumps(command | {"reply_to": None})
-    revocation = remote(REVOKE, REVOKE_EXPIRES).with_options(queue=OWN_QUEUE)
+    revocation = stub_workflow(REVOKE_WORKFLOW, REVOKE_EXPIRES).with_options(queue=BRIDGE_QUEUE)
     # The arguments are `args`, `kwargs` and `message`, as for a task. The first two are only shown to people.
-    client.start(revocation, "", readable(command["arguments"])[:1_024], command_json)
+    client.start(revocation, "", storable_text(command["arguments"])[:1_024], command_json)
     have_ended = [_cancel_waiting(client, task_id) for task_id in maybe_list(command["arguments"].get("task_id")) or ()]
     if not (have_ended and all(have_ended)):
         # A worker may be about to begin one of the tasks. After this wait, every worker reads the revocation before it
         # begins a task.
-        time.sleep(FRESH_S)
+        time.sleep(MAX_REVOCATION_LAG_S)
 
 
 def _cancel_waiting(client: BlockingClient, task_id: object) -> bool:
     """Cancel a task's runs that no worker has taken yet. Return whether the task has runs and all have ended."""
-    runs = [client.get(snapshot.id) for snapshot in client.runs(label=f"{ID}={label_for(task_id)}")]
+    runs = [client.get(snapshot.id) for snapshot in client.runs(label=f"{TASK_ID_LABEL}={label_for(task_id)}")]
     for run in runs:
         if run.status == "pending":
             with suppress(InvalidTransitionError):  # The run may have ended meanwhile.

@@ -17,19 +17,19 @@ from pydantic import Field
 
 from osprotocol import Context, Workflow
 
-ID = "celery-id"
+TASK_ID_LABEL = "celery-id"
 """The label that holds Celery's ID of a task. Each Celery retry is another run with the same value."""
-RETRY = "celery-retry"
+RETRY_LABEL = "celery-retry"
 """The label that holds the number of a Celery retry. A task's first run does not have it."""
-KEY = "osp_key"
+KEY_PROPERTY = "osp_key"
 """The message property that holds the idempotency key from which the key of the run is made."""
-OWN_QUEUE = "celery.bridge"
+BRIDGE_QUEUE = "celery.bridge"
 """The queue for the bridge's internal tasks. Every worker of the bridge serves it, and no other worker does."""
-REVOKE = "celery.revoke"
+REVOKE_WORKFLOW = "celery.revoke"
 """The workflow whose runs store revocations, for all workers to read."""
-CANCELLED = "celery.cancelled"
+CANCELLED_WORKFLOW = "celery.cancelled"
 """The workflow that notifies Celery's result backend and signals when the run of a task was cancelled."""
-FRESH_S = 0.05
+MAX_REVOCATION_LAG_S = 0.05
 """A task begins only if its worker has read the revocations within this many seconds."""
 BUSY, REQUEUED, THROTTLED, SKIPPED = "BUSY", "REQUEUED", "THROTTLED", "SKIPPED"
 """The outcomes that the bridge adds to Celery's task states. After each, the message is delivered again.
@@ -40,7 +40,7 @@ BUSY, REQUEUED, THROTTLED, SKIPPED = "BUSY", "REQUEUED", "THROTTLED", "SKIPPED"
 - `SKIPPED`: a person has supplied the task's result, which Celery has yet to report."""
 INTERRUPTED = "INTERRUPTED"
 """The outcome of a delivery whose process has ended during a shutdown. It is never stored."""
-_NAME_CHARACTERS = 128
+_MAX_NAME_LENGTH = 128
 
 # A string parameter that is hidden from viewers.
 Hidden = Annotated[str, Field(json_schema_extra={"writeOnly": True})]
@@ -53,28 +53,28 @@ def name_for(name: str) -> str:
     to keep different names apart.
     """
     valid = re.sub(r"^\W|[^\w.:<>-]", "_", name, flags=re.ASCII)
-    if valid == name and len(name) <= _NAME_CHARACTERS:
+    if valid == name and len(name) <= _MAX_NAME_LENGTH:
         return name
-    return f"{valid[: _NAME_CHARACTERS - 9]}-{crc32(name.encode(errors='replace')):08x}"
+    return f"{valid[: _MAX_NAME_LENGTH - 9]}-{crc32(name.encode(errors='replace')):08x}"
 
 
 def title_for(name: str) -> str:
     """Return a template for the title of a run that shows Celery's name literally, with its braces escaped."""
-    return readable(name).replace("{", "{{").replace("}", "}}").strip() or name_for(name)
+    return storable_text(name).replace("{", "{{").replace("}", "}}").strip() or name_for(name)
 
 
-def readable(text: object) -> str:
+def storable_text(text: object) -> str:
     """Return a value as text that every database can store, with lone surrogates and NUL characters escaped."""
     return str(text).encode(errors="backslashreplace").decode().replace("\0", r"\x00")
 
 
 def label_for(task_id: object) -> str:
-    """Return the value of the label `ID` for a Celery task ID."""
+    """Return the value of the label `TASK_ID_LABEL` for a Celery task ID."""
     return name_for(str(task_id))
 
 
 @lru_cache(maxsize=4_096)
-def remote(name: str, keep: timedelta | float | None) -> Workflow[..., Any]:
+def stub_workflow(name: str, keep: timedelta | float | None) -> Workflow[..., Any]:
     """Return a stub workflow with which a sender starts runs of the Celery task `name`.
 
     The stub is not registered, so a worker in this process does not execute it. `keep` is how long ended runs are kept.

@@ -1,7 +1,8 @@
 """Answers Celery's `inspect` commands and queries for the length of a queue, from the database.
 
 With a broker, the workers and the broker would reply. Here the process that asks builds the same replies itself, from
-the runs and from the description that each worker has stored. `_control.py` and `_transport.py` call this module.
+the runs and from the description that each worker has stored. `_run_straight_trial.py` and `_transport.py` call this
+module.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from kombu.utils import json
 
 from osprotocol import blocking
 from osprotocol._blocking.bridge import ExecutingRun, WorkerRecord, executing_runs, waiting_runs, worker_records
-from osprotocol.celery._messages import CANCELLED, ID, OWN_QUEUE, name_for
+from osprotocol.celery._messages import BRIDGE_QUEUE, CANCELLED_WORKFLOW, TASK_ID_LABEL, name_for
 from osprotocol.protocol.events import WorkerInfo
 
 INSPECTIONS = ("active", "active_queues", "registered")
@@ -28,10 +29,10 @@ INSPECTIONS = ("active", "active_queues", "registered")
 def healthy_workers() -> list[WorkerInfo]:
     """Return the running workers of the bridge that have no known problem, such as missing heartbeats."""
     running = [worker for worker in blocking(detached=True).workers() if worker.status == "alive"]
-    return [worker for worker in running if OWN_QUEUE in worker.queues and worker.problem is None]
+    return [worker for worker in running if BRIDGE_QUEUE in worker.queues and worker.problem is None]
 
 
-def node_of(worker: WorkerInfo) -> str:
+def node_name_of(worker: WorkerInfo) -> str:
     """Return Celery's node name for a worker: ``celery@HOST`` for the worker ``HOST:PID``."""
     return f"celery@{worker.name.rpartition(':')[0]}"
 
@@ -45,29 +46,29 @@ def inspect(channel: Any, method: str, arguments: dict[str, Any], workers: list[
         raise NotImplementedError("osprotocol.celery does not support arguments of registered(); read app.tasks")
     records = worker_records()
     answerer_by_method: dict[str, Callable[[WorkerInfo], list[Any]]] = {
-        "active": lambda worker: _active(channel, worker, is_safe=bool(arguments.get("safe"))),
-        "active_queues": lambda worker: _queues(worker, records[worker.id]),
-        "registered": lambda worker: _registered(worker, records[worker.id], bool(arguments.get("builtins"))),
+        "active": lambda worker: _active_tasks(channel, worker, is_safe=bool(arguments.get("safe"))),
+        "active_queues": lambda worker: _active_queues(worker, records[worker.id]),
+        "registered": lambda worker: _registered_tasks(worker, records[worker.id], bool(arguments.get("builtins"))),
     }
     answer_by_node: dict[str, list[Any]] = {}
     for worker in workers:
         if worker.id in records:  # A worker that has just ended has no record.
-            merged = answer_by_node.setdefault(node_of(worker), [])
+            merged = answer_by_node.setdefault(node_name_of(worker), [])
             merged += [item for item in answerer_by_method[method](worker) if item not in merged]
     return [{node: answer} for node, answer in answer_by_node.items()]
 
 
-def _queues(worker: WorkerInfo, record: WorkerRecord) -> list[dict[str, Any]]:
+def _active_queues(worker: WorkerInfo, record: WorkerRecord) -> list[dict[str, Any]]:
     """Return a worker's answer to `active_queues`."""
     if record.is_stopping:
         return []
     # Old releases only: a worker of 0.4.0 has stored no description, only the names of its queues.
     if record.celery is None:
-        return [Queue(name, name, name).as_dict(recurse=True) for name in worker.queues if name != OWN_QUEUE]
+        return [Queue(name, name, name).as_dict(recurse=True) for name in worker.queues if name != BRIDGE_QUEUE]
     return record.celery["active_queues"]
 
 
-def _registered(worker: WorkerInfo, record: WorkerRecord, with_builtins: bool) -> list[str]:
+def _registered_tasks(worker: WorkerInfo, record: WorkerRecord, with_builtins: bool) -> list[str]:
     """Return a worker's answer to `registered`: the names of its Celery tasks."""
     if record.celery is None:
         # Old releases only: without a description, use the worker's workflows, except those that send periodic tasks.
@@ -77,8 +78,8 @@ def _registered(worker: WorkerInfo, record: WorkerRecord, with_builtins: bool) -
     return [name for name in names if with_builtins or not name.startswith("celery.")]
 
 
-def _active(channel: Any, worker: WorkerInfo, *, is_safe: bool) -> list[dict[str, Any]]:
-    return [_task_info(channel, run, node_of(worker), is_safe) for run in executing_runs(worker.id, ID)]
+def _active_tasks(channel: Any, worker: WorkerInfo, *, is_safe: bool) -> list[dict[str, Any]]:
+    return [_task_info(channel, run, node_name_of(worker), is_safe) for run in executing_runs(worker.id, TASK_ID_LABEL)]
 
 
 def _task_info(channel: Any, run: ExecutingRun, node: str, is_safe: bool) -> dict[str, Any]:
@@ -106,16 +107,16 @@ def _task_info(channel: Any, run: ExecutingRun, node: str, is_safe: bool) -> dic
     }
 
 
-def length_of(queue: str) -> int:
+def queue_length(queue: str) -> int:
     """Return the number of tasks that are due in a queue, and have not begun."""
-    return sum(count for workflow, count in waiting_runs(name_for(queue)).items() if workflow != CANCELLED)
+    return sum(count for workflow, count in waiting_runs(name_for(queue)).items() if workflow != CANCELLED_WORKFLOW)
 
 
 def declaration_of(queue: str) -> Any:
     """Return a broker's reply to the declaration of a queue: its name, its length and the number of its workers."""
     stopping = {worker_id for worker_id, record in worker_records().items() if record.is_stopping}
     consumers = sum(name_for(queue) in worker.queues for worker in healthy_workers() if worker.id not in stopping)
-    return queue_declare_ok_t(queue, length_of(queue), consumers)
+    return queue_declare_ok_t(queue, queue_length(queue), consumers)
 
 
 class LazyDeclaration(Sequence[Any]):

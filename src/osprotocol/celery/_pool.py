@@ -19,7 +19,7 @@ from celery.concurrency import get_implementation, prefork
 
 import osprotocol
 from osprotocol import OSProtocolError, blocking
-from osprotocol.celery._messages import OWN_QUEUE, REVOKE, remote
+from osprotocol.celery._messages import BRIDGE_QUEUE, REVOKE_WORKFLOW, stub_workflow
 from osprotocol.celery._shutdown import defer_failures
 from osprotocol.celery._transport import Channel
 
@@ -72,7 +72,9 @@ def _warm_up() -> None:
 
     async def connect_once() -> None:
         async with osprotocol.connect(worker=False):
-            blocking(detached=True).create_run(remote(REVOKE, None).with_options(queue=OWN_QUEUE), "", "", "")
+            blocking(detached=True).create_run(
+                stub_workflow(REVOKE_WORKFLOW, None).with_options(queue=BRIDGE_QUEUE), "", "", ""
+            )
 
     # `asyncio.run` would leave Celery tasks without a default event loop. Errors are ignored, because the parent
     # process reports a database that it cannot open.

@@ -12,9 +12,9 @@ from collections.abc import Callable
 
 _PERIOD_S = 0.25
 """The interval in which outcomes are counted."""
-_BURST = 10
+_MIN_BURST_OUTCOMES = 10
 """The number of outcomes per pool process and period above which commits limit the pace, rather than the tasks."""
-_MOST = 32
+_MAX_EXTRA_THREADS = 32
 """The maximum number of extra threads.
 
 After a crash, nobody knows whether a prefetched task had begun, so each may need a person's decision.
@@ -30,7 +30,7 @@ class Prefetch:
 
     def __init__(self, pool_size: int, resize: Callable[[int], None]) -> None:
         self._pool_size, self._resize = pool_size, resize
-        self._outcomes = self._earlier = 0
+        self._current_count = self._previous_count = 0
         self._is_ticking = False
 
     def count(self, *, has_begun: bool) -> None:
@@ -38,9 +38,9 @@ class Prefetch:
 
         `has_begun` is False if the delivery waited too long for a pool slot, which ends the burst.
         """
-        self._outcomes += 1
+        self._current_count += 1
         if not has_begun:
-            self._outcomes = self._earlier = 0
+            self._current_count = self._previous_count = 0
             self._resize(self._pool_size)
         self._tick_later()
 
@@ -51,8 +51,8 @@ class Prefetch:
 
     def _tick(self) -> None:
         """End a period: set the number of threads, and start another period unless this one had no outcomes."""
-        is_burst = min(self._outcomes, self._earlier) >= _BURST * self._pool_size
-        self._resize(self._pool_size + (min(self._outcomes // 3, _MOST) if is_burst else 0))
-        self._outcomes, self._earlier, self._is_ticking = 0, self._outcomes, False
-        if self._earlier:
+        is_burst = min(self._current_count, self._previous_count) >= _MIN_BURST_OUTCOMES * self._pool_size
+        self._resize(self._pool_size + (min(self._current_count // 3, _MAX_EXTRA_THREADS) if is_burst else 0))
+        self._current_count, self._previous_count, self._is_ticking = 0, self._current_count, False
+        if self._previous_count:
             self._tick_later()

@@ -30,11 +30,11 @@ from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTrace
 
 BY_CELERY = "celery"
 """The actor that is recorded when a run is cancelled because Celery has reported its task as revoked."""
-_DONE = "Celery reports "
+_COMPLETED_PREFIX = "Celery reports "
 """The prefix of a step result that completes the run, as in ``Celery reports SUCCESS: 42``."""
-_FIRST_EVENTS = 2
+_EVENTS_AT_FIRST_CLAIM = 2
 """The number of events of a run that was started and then claimed once."""
-_REQUEUE_S = 0.1
+_REQUEUE_BACKOFF_S = 0.1
 """How much longer a requeued message waits with each repetition."""
 _SHORT_WAIT_S = 0.25
 """A task whose turn is at most this far away goes to Celery at once, and waits there."""
@@ -50,14 +50,14 @@ class Throttle:
     timestamps.
 
     Attributes:
-        _began_at: when this throttle was created. Earlier bookings were made by another worker.
+        _created_at: when this throttle was created. Earlier bookings were made by another worker.
         _free_at: when the rate limit allows the next task.
         _booked_until: the first turn that no sleeping task has booked.
     """
 
     def __init__(self, per_second: float, now: float) -> None:
         self._interval_s = 1 / per_second
-        self._began_at = self._free_at = self._booked_until = now
+        self._created_at = self._free_at = self._booked_until = now
 
     def postpone(self, now: float, previous: Outcome) -> Outcome | None:
         """Return None if a task may go to Celery now, or else a `THROTTLED` outcome with its turn.
@@ -67,7 +67,7 @@ class Throttle:
         doubling intervals, in case a newer worker can offer an earlier turn.
         """
         booked_at, turn = previous.get("booked", now), previous.get("turn", now)
-        has_turn = "turn" in previous and booked_at >= self._began_at
+        has_turn = "turn" in previous and booked_at >= self._created_at
         # A task whose booked turn is still far away keeps that turn. Any other task begins or books a new turn.
         if not has_turn or turn <= now + _SHORT_WAIT_S:
             booked_at, turn = now, max(now, self._free_at, self._booked_until)
@@ -80,7 +80,7 @@ class Throttle:
         return {"state": THROTTLED, "booked": booked_at, "turn": turn, "seconds": seconds}
 
 
-class Tasks:
+class BridgeTasks:
     """Defines the tasks through which one worker delivers messages to Celery.
 
     Args:
@@ -118,18 +118,18 @@ class Tasks:
     async def _deliver(self, acks_late: bool, throttle: Throttle | None, message: str, previous: Outcome) -> Any:
         """Deliver a message once, and return the result of the step. `previous` is the previous outcome, or empty.
 
-        The result is text that begins with `_DONE` if it completes the run, and otherwise the outcome. Celery's `RETRY`
-        completes the run too, because a retry is a new message and so a new run.
+        The result is text that begins with `_COMPLETED_PREFIX` if it completes the run, and otherwise the outcome.
+        Celery's `RETRY` completes the run too, because a retry is a new message and so a new run.
         """
         run_id, is_skipped = current_step().run_id, previous.get("state") == SKIPPED
         if throttle and not is_skipped and (postponed := throttle.postpone(time.time(), previous)):
             return postponed | {"run": run_id}
         client = await self._catch_up()
         if is_skipped:
-            outcome = await self._celery.ask("skip", message, previous["value"])
+            outcome = await self._celery.call("skip", message, previous["value"])
         else:
             is_redelivered = previous.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
-            outcome = await self._celery.ask("deliver", message, is_redelivered)
+            outcome = await self._celery.call("deliver", message, is_redelivered)
         if outcome["state"] == INTERRUPTED:  # A step that raises during a shutdown is left to the next worker.
             raise WorkerLostError(outcome["text"])
         if self.prefetch is not None:
@@ -139,7 +139,7 @@ class Tasks:
             with suppress(InvalidTransitionError, EngineError):
                 await (await client.get(run_id)).cancel(outcome["text"], by=BY_CELERY)
         if outcome["state"] in (states.SUCCESS, states.RETRY, states.IGNORED):
-            return _DONE + ": ".join(outcome.values())
+            return _COMPLETED_PREFIX + ": ".join(outcome.values())
         return outcome | {"run": run_id}
 
 
@@ -174,7 +174,7 @@ async def _has_lost_worker(client: Client, run_id: str) -> bool:
     """
     with suppress(EngineError):
         run = await client.get(run_id)
-        if (last_event_number := run.snapshot.event) <= _FIRST_EVENTS:
+        if (last_event_number := run.snapshot.event) <= _EVENTS_AT_FIRST_CLAIM:
             return False
         claims = 0  # Counts the claims since the last completed step.
         async for event in run.events():
@@ -196,26 +196,26 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
     async def run(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:
         outcome = await run_step(ctx, *args, **kwargs)
         for number in itertools.count(1):
-            if isinstance(outcome, str) and outcome.startswith(_DONE):
-                return outcome.removeprefix(_DONE)
+            if isinstance(outcome, str) and outcome.startswith(_COMPLETED_PREFIX):
+                return outcome.removeprefix(_COMPLETED_PREFIX)
             if not (isinstance(outcome, dict) and {"state", "run"} <= outcome.keys()):
                 # The step did not return this value: a person has skipped the step and supplied it.
                 outcome = {"state": SKIPPED, "value": outcome}
             elif outcome["state"] in (REQUEUED, THROTTLED):
-                await ctx.sleep(outcome.get("seconds", min(number * _REQUEUE_S, 60)))
+                await ctx.sleep(outcome.get("seconds", min(number * _REQUEUE_BACKOFF_S, 60)))
             # The outcome is final, unless the pool was busy or this run has inherited the outcome from the run that it
             # retries.
             elif outcome["state"] != BUSY and outcome["run"] == ctx.id:
                 break
             outcome = await run_step(ctx, *args, **kwargs | {"after": outcome | {"number": number}})
         if outcome["state"] == states.FAILURE:
-            _raise(outcome)
+            _raise_task_error(outcome)
         return outcome
 
     return run
 
 
-def _raise(outcome: Outcome) -> None:
+def _raise_task_error(outcome: Outcome) -> None:
     """Raise an exception with the class name, text and traceback of the Celery task's exception."""
     error_class = type(outcome["error"], (Exception,), {"__module__": "builtins"})
     error = error_class(outcome.get("text", ""))

@@ -17,7 +17,7 @@ from osprotocol._foundation.exit import process_exit
 
 
 @contextmanager
-def collector_paused() -> Iterator[None]:
+def gc_paused() -> Iterator[None]:
     """Disable garbage collection inside the block, which must not run user code.
 
     This does nothing unless `osp` is the main program and has only one thread, because the setting is process-wide. No
@@ -42,7 +42,7 @@ def collector_paused() -> Iterator[None]:
         gc.enable()
 
 
-def skip_last_collections() -> None:
+def skip_gc_at_exit() -> None:
     """Freeze all objects so that Python's collections at exit skip them, unless an object needs its ``__del__``.
 
     `cli/__init__.py` registers this with `atexit` for the command lines that only print the help or the version.

@@ -17,7 +17,7 @@ import typer
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.log_output import show_warnings
-from osprotocol.cli.queues import Served
+from osprotocol.cli.queues import WorkerScope
 from osprotocol.cli.session import Session, embedded_engine_of
 from osprotocol.cli.target import importing, load_workflows, named_workflows
 from osprotocol.connect import target_of
@@ -47,7 +47,7 @@ async def start_bridge(
     queues: list[str] | None,
     pool_size: int | None,
     recycle: int | None,
-) -> tuple[Bridge, Served]:
+) -> tuple[Bridge, WorkerScope]:
     """Import a Celery application and the targets, and start Celery's worker.
 
     Args:
@@ -86,7 +86,7 @@ async def start_bridge(
     served_queues = {*bridge.queues, *(() if queues else native_queues & {DEFAULT_QUEUE})}
     workflow_names = sorted(workflow.name for workflow in known_workflows().values() if workflow.queue in served_queues)
     # The last field has the queues that are left to other workers. They are reported only without --queue.
-    return bridge, Served(
+    return bridge, WorkerScope(
         sorted(served_queues), workflow_names, [] if queues else sorted(native_queues - served_queues)
     )
 
@@ -96,7 +96,7 @@ async def attach_bridge(bridge: Bridge, client: Client, health_server: HealthSer
 
     `health_server` is None without ``--health``.
     """
-    engine, heartbeat = embedded_engine_of(client), bridge.celery.pulse
+    engine, heartbeat = embedded_engine_of(client), bridge.celery.heartbeat
     if health_server is not None:
         health_server.child_liveness_problem = heartbeat.liveness_problem
         health_server.child_readiness_problem = heartbeat.readiness_problem
@@ -114,4 +114,4 @@ async def attach_bridge(bridge: Bridge, client: Client, health_server: HealthSer
             engine.worker.claimer.on_ready()
 
     # The bridge calls `resize` to set the number of threads. One thread waits for each running Celery task.
-    bridge.follow(client, resize)
+    bridge.attach(client, resize)

@@ -18,27 +18,27 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import clean, say
 from osprotocol.workflow import known_workflows
 
-VARIABLE = "DJANGO_SETTINGS_MODULE"
-ADVICE = f"set {VARIABLE}, or add 'osprotocol.django' to INSTALLED_APPS and use 'manage.py osp'"
+SETTINGS_VARIABLE = "DJANGO_SETTINGS_MODULE"
+SETUP_ADVICE = f"set {SETTINGS_VARIABLE}, or add 'osprotocol.django' to INSTALLED_APPS and use 'manage.py osp'"
 """What `target.py` advises if a target cannot be imported because Django is not set up."""
-APP = "osprotocol.django"
+APP_NAME = "osprotocol.django"
 """The name of this library's Django app. As a target, it stands for all workflows of the project."""
 _COMMANDS_WITH_TARGETS = ("run", "worker", "serve", "mcp", "workflows", "check", "schedule", "receiver")
 
 
 def has_app() -> bool:
-    """Return whether Django is set up with `APP` installed, which has then imported the project's workflows."""
+    """Return whether Django is set up with `APP_NAME` installed, which has then imported the project's workflows."""
     # Look in `sys.modules`, so that the check itself never imports Django.
     apps = getattr(sys.modules.get("django.apps"), "apps", None)
-    return apps is not None and bool(apps.ready and apps.is_installed(APP))
+    return apps is not None and bool(apps.ready and apps.is_installed(APP_NAME))
 
 
-def or_project(targets: list[str] | None) -> list[str]:
+def targets_or_project(targets: list[str] | None) -> list[str]:
     """Return the given targets, or else the whole Django project as the only target.
 
-    The list is empty if no target was given and there is no project with `APP` and at least one workflow.
+    The list is empty if no target was given and there is no project with `APP_NAME` and at least one workflow.
     """
-    return targets or ([APP] if has_app() and known_workflows() else [])
+    return targets or ([APP_NAME] if has_app() and known_workflows() else [])
 
 
 def set_up(command: str | None) -> None:
@@ -46,7 +46,7 @@ def set_up(command: str | None) -> None:
 
     This must happen before the command starts its event loop, on which Django rejects ORM calls.
 
-    - If the project has installed `APP`, every command needs Django, because the settings provide ``OSP_URL``.
+    - If the project has installed `APP_NAME`, every command needs Django, because the settings provide ``OSP_URL``.
     - Otherwise only the commands that import targets need it. The setup is then skipped if the package of an installed
       app cannot be found, because a target may still extend `sys.path`.
     - If the settings cannot be imported, the command continues without Django, after a warning.
@@ -54,7 +54,7 @@ def set_up(command: str | None) -> None:
     Raises:
         CommandError: a setting is wrong, or an app cannot be imported.
     """
-    if command is None or not os.environ.get(VARIABLE) or find_spec("django") is None:
+    if command is None or not os.environ.get(SETTINGS_VARIABLE) or find_spec("django") is None:
         return
     import django
     from django.apps import apps
@@ -67,14 +67,19 @@ def set_up(command: str | None) -> None:
     try:
         installed_apps = settings.INSTALLED_APPS
     except Exception as error:  # noqa: BLE001 - a target may still prepare what the settings need
-        say(clean(f"osp: continuing without {VARIABLE}={os.environ[VARIABLE]}: {type(error).__name__}: {error}"))
+        say(
+            clean(
+                f"osp: continuing without {SETTINGS_VARIABLE}={os.environ[SETTINGS_VARIABLE]}: "
+                f"{type(error).__name__}: {error}"
+            )
+        )
         return
-    if not any(name == APP or name.startswith(f"{APP}.") for name in installed_apps) and (
+    if not any(name == APP_NAME or name.startswith(f"{APP_NAME}.") for name in installed_apps) and (
         command not in _COMMANDS_WITH_TARGETS
         or not all(find_spec(name.partition(".")[0]) for name in installed_apps)  # a target may still extend the path
     ):
         return
-    _load(django.setup)
+    _run_imports(django.setup)
     from django.db import connections
 
     connections.close_all()  # Importing the apps may have opened database connections.
@@ -83,13 +88,13 @@ def set_up(command: str | None) -> None:
 def import_deferred(command: str | None) -> None:
     """Import the modules that failed during Django's setup, if the command needs the project's workflows.
 
-    `django/_discovery.py` records those modules, and installs the hook. Without `APP`, the hook does nothing.
+    `django/_discovery.py` records those modules, and installs the hook. Without `APP_NAME`, the hook does nothing.
     """
     if command in _COMMANDS_WITH_TARGETS:
-        _load(hooks.import_deferred)
+        _run_imports(hooks.import_deferred)
 
 
-def _load(imports: Callable[[], None]) -> None:
+def _run_imports(imports: Callable[[], None]) -> None:
     """Call a function that imports project code, and turn any error into a `CommandError`."""
     try:
         imports()

@@ -1,7 +1,7 @@
 """Implements the option ``--env-file``, which adds the variables in a file to the environment.
 
 The variables must be set before Django is set up, which happens before Typer parses the command line. So `app.py` finds
-the files in advance with `env_files_in`, and runs the command inside `variables_from`.
+the files in advance with `env_files_in`, and runs the command inside `env_files_applied`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typer.main import get_command
 from osprotocol._foundation.env_file import OPTION, read_env_files
 from osprotocol._foundation.exit import process_exit
 
-ALREADY_APPLIED: Final = "_OSP_ENV_FILES_APPLIED"
+ALREADY_APPLIED_VARIABLE: Final = "_OSP_ENV_FILES_APPLIED"
 """The variable that tells a process that repeats our command line not to read the files again.
 
 ``--reload`` and `manage.py osp` set it. The new process inherits the variables, and a file may be a pipe, which can be
@@ -48,7 +48,7 @@ def _files_for(command: Any, arguments: list[str]) -> Iterator[str]:
 
 
 @contextmanager
-def variables_from(paths: Sequence[str]) -> Iterator[None]:
+def env_files_applied(paths: Sequence[str]) -> Iterator[None]:
     """Add the variables of the files to the environment, where existing variables take precedence.
 
     The added variables are removed after the block only if `osp` runs inside another program, such as a test.
@@ -57,7 +57,7 @@ def variables_from(paths: Sequence[str]) -> Iterator[None]:
         InvalidOptionError: a file cannot be read, or is not valid.
     """
     # Remove the marker, so that programs that steps start do not inherit it.
-    is_inherited = os.environ.pop(ALREADY_APPLIED, None) is not None
+    is_inherited = os.environ.pop(ALREADY_APPLIED_VARIABLE, None) is not None
     added = read_env_files(paths) if paths and not is_inherited else {}
     os.environ.update(added)
     try:

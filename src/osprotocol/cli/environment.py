@@ -23,17 +23,17 @@ _SERVICE_LINK = re.compile(r"(tcp|udp|sctp)://.*")
 
 Such a value is not meant for ``--port``, so it is ignored.
 """
-_WITHOUT_VARIABLE = ("--db", "--env-file", "--help")
+_OPTIONS_WITHOUT_VARIABLE = ("--db", "--env-file", "--help")
 """The options that get no variable here. For ``--db``, `connect` already reads ``OSP_URL``."""
 
 
-def variables_of(command: Any) -> dict[str, TyperOption]:
+def options_by_variable(command: Any) -> dict[str, TyperOption]:
     """Return the options of a Typer command by the name of their variable, such as ``OSP_PUBLIC_URL``."""
     # `opts` has the spellings of an option. The first is the long one.
     options = (
         parameter
         for parameter in command.params
-        if isinstance(parameter, TyperOption) and parameter.opts[0] not in _WITHOUT_VARIABLE
+        if isinstance(parameter, TyperOption) and parameter.opts[0] not in _OPTIONS_WITHOUT_VARIABLE
     )
     return {"OSP_" + option.opts[0].removeprefix("--").replace("-", "_").upper(): option for option in options}
 
@@ -48,21 +48,21 @@ class ConfigurableCommand(TyperCommand):
         """Parse the command line, which takes precedence over the variables."""
         # Typer uses `default_map` for the options that the command line lacks, and validates those values as usual.
         ctx.default_map = {
-            option.name: _items_of(value) if option.multiple else value.strip()
-            for variable, option in variables_of(self).items()
+            option.name: _split_items(value) if option.multiple else value.strip()
+            for variable, option in options_by_variable(self).items()
             if (value := os.environ.get(variable, "")).strip()
             and not (variable == "OSP_PORT" and _SERVICE_LINK.fullmatch(value))
         }
-        with self._naming_variables(ctx):
+        with self._naming_variables_in_errors(ctx):
             return super().parse_args(ctx, args)
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command. Its own errors about an option also name the variable."""
-        with self._naming_variables(ctx):
+        with self._naming_variables_in_errors(ctx):
             return super().invoke(ctx)
 
     @contextmanager
-    def _naming_variables(self, context: Any) -> Iterator[None]:
+    def _naming_variables_in_errors(self, context: Any) -> Iterator[None]:
         """Append a note such as "(--grace is set by OSP_GRACE)" to an error that is raised in the block.
 
         An option gets a note if its value came from a variable, and the message has its flag or its parameter name as a
@@ -74,7 +74,7 @@ class ConfigurableCommand(TyperCommand):
             message = error.format_message() if isinstance(error, TyperException) else str(error)
             notes = [
                 f"{option.opts[0]} is set by {variable}"
-                for variable, option in variables_of(self).items()
+                for variable, option in options_by_variable(self).items()
                 if getattr(context.get_parameter_source(option.name), "name", "") == "DEFAULT_MAP"
                 and re.search(rf"(?<![\w-])({option.opts[0]}|{option.name})(?![\w-])", message)
             ]
@@ -86,7 +86,7 @@ class ConfigurableCommand(TyperCommand):
             raise CommandError(message, error.code, exit_code_of(error)) from error
 
 
-def _items_of(value: str) -> list[str]:
+def _split_items(value: str) -> list[str]:
     """Split the value of a repeatable option into items.
 
     The separator is the comma, unless the value has line breaks. Then it is the line break, so items can contain

@@ -46,7 +46,7 @@ class ExitCode(IntEnum):
     PIPE_CLOSED = 141, "The output pipe was closed, as with `head -1`."
 
 
-_BY_HTTP_STATUS = {
+_EXIT_CODE_BY_HTTP_STATUS = {
     400: ExitCode.USAGE,
     413: ExitCode.USAGE,
     422: ExitCode.USAGE,
@@ -90,7 +90,7 @@ def exit_code_of(error: OSProtocolError | CommandError) -> ExitCode:
     return _exit_code_of_class(type(error))
 
 
-def exit_code_for(code: str | None) -> ExitCode:
+def exit_code_for_error_code(code: str | None) -> ExitCode:
     """Return the exit code for the `code` string of an error, as a bulk result has it.
 
     None and unknown codes are treated like a plain `OSProtocolError`.
@@ -104,4 +104,4 @@ def _exit_code_of_class(error_class: type[OSProtocolError]) -> ExitCode:
     if issubclass(error_class, RunCancelledError | ApprovalRejectedError):
         return ExitCode.CANCELLED
     default = ExitCode.USAGE if issubclass(error_class, UsageError) else ExitCode.ENGINE
-    return _BY_HTTP_STATUS.get(error_class.http_status, default)
+    return _EXIT_CODE_BY_HTTP_STATUS.get(error_class.http_status, default)

@@ -29,8 +29,8 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.platform import system
 from osprotocol.cli.exits import CommandError, ExitCode
 
-_BEAT_S = 1.0
-_REQUEST_S = 5.0
+_HEARTBEAT_INTERVAL_S = 1.0
+_REQUEST_TIMEOUT_S = 5.0
 """The socket timeout for one probe."""
 _MAX_PORT = 65_535
 
@@ -77,7 +77,7 @@ class HealthServer:
         self._loop = asyncio.get_running_loop()
         self._engine: EmbeddedEngine | None = None
         self._readiness = Readiness(_log)
-        self._turned_at = monotonic_s()
+        self._heartbeat_at = monotonic_s()
         self._timer: asyncio.TimerHandle | None = None
         try:
             self._server = _Server(host, port, self)
@@ -101,16 +101,16 @@ class HealthServer:
     def watch(self, engine: EmbeddedEngine) -> None:
         """Start the heartbeat, and from now on report the state of an engine whose worker has started."""
         # Record a heartbeat before setting the engine, or a probe could mistake a slow start for a blocked loop.
-        self._beat()
+        self._heartbeat()
         self._engine = engine
 
-    def _beat(self) -> None:
-        self._turned_at = monotonic_s()
-        self._timer = self._loop.call_later(_BEAT_S, self._beat)
+    def _heartbeat(self) -> None:
+        self._heartbeat_at = monotonic_s()
+        self._timer = self._loop.call_later(_HEARTBEAT_INTERVAL_S, self._heartbeat)
 
     def liveness_problem(self) -> str | None:
         """Return why the process should be restarted, or None. An idle worker or a database outage is no reason."""
-        blocked_s = monotonic_s() - self._turned_at
+        blocked_s = monotonic_s() - self._heartbeat_at
         if self._engine is not None and blocked_s > self._stalled_s:
             return f"the event loop has been blocked for {blocked_s:.0f} s"
         return self.child_liveness_problem()
@@ -131,7 +131,7 @@ class HealthServer:
         check = asyncio.run_coroutine_threadsafe(self._readiness.problems(engine.problems), self._loop)
         try:
             # The check limits itself to `TIMEOUT_S`, so a longer wait means that the loop is not running it.
-            return "the database accepts no changes" if check.result(TIMEOUT_S + _BEAT_S) else None
+            return "the database accepts no changes" if check.result(TIMEOUT_S + _HEARTBEAT_INTERVAL_S) else None
         except TimeoutError:
             return "the event loop is blocked"
         except CancelledError:
@@ -155,7 +155,7 @@ class _Server(ThreadingTCPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     server: _Server
-    timeout = _REQUEST_S
+    timeout = _REQUEST_TIMEOUT_S
 
     def handle(self) -> None:
         with contextlib.suppress(ConnectionError):  # The client has disconnected.

@@ -39,24 +39,24 @@ class Interrupts:
 
     Attributes:
         received: the first signal, or the signal that ended the prompt after Ctrl-C; None before any signal.
-        came: set when any stop signal has arrived.
+        signal_received: set when any stop signal has arrived.
         must_stop: set when a signal has arrived that does not prompt the user.
-        on_question: called on the event loop after a Ctrl-C that prompts, before `came` wakes any task.
-        last_words: the text that a second Ctrl-C prints after "stopped immediately".
+        on_question: called on the event loop after a Ctrl-C that prompts, before `signal_received` wakes any task.
+        exit_message_suffix: the text that a second Ctrl-C prints after "stopped immediately".
     """
 
     def __init__(self, grace_s: float = limits.SHUTDOWN_GRACE_MS / 1_000, *, may_ask: bool = False) -> None:
         self._grace_s = grace_s
         self._may_ask = may_ask
         self.received: signal.Signals | None = None
-        self.came = asyncio.Event()
+        self.signal_received = asyncio.Event()
         self.must_stop = asyncio.Event()
         self.on_question: Callable[[], None] = lambda: None
-        self.last_words = ""
+        self.exit_message_suffix = ""
         # With --reload, Ctrl-C reaches both this process and its supervisor, which reacts by sending SIGTERM. That can
         # arrive first, and the SIGINT behind it must not count as a second signal.
-        self._may_trail_sigterm = is_supervised()
-        self._before: dict[signal.Signals, Any] = {}
+        self._sigint_may_follow_sigterm = is_supervised()
+        self._previous_handler_by_signal: dict[signal.Signals, Any] = {}
 
     def __enter__(self) -> Self:
         # These load the runtime: too slow for `osp --help`, and not safe in a signal handler.
@@ -70,19 +70,19 @@ class Interrupts:
             if signal.getsignal(signal_number) is signal.SIG_IGN:
                 continue  # `nohup` and shells ignore signals for background jobs on purpose.
             # `loop.add_signal_handler` would not do, because a second Ctrl-C must work while code blocks the loop.
-            self._before[signal_number] = set_handler(signal_number, self._on_signal)
+            self._previous_handler_by_signal[signal_number] = set_handler(signal_number, self._on_signal)
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        for signal_number, handler in self._before.items():
+        for signal_number, handler in self._previous_handler_by_signal.items():
             signal.signal(signal_number, handler)
 
     async def wait_for_stop(self, *, quiet: bool) -> None:
         """Wait for the signal that stops a worker. Unless `quiet`, print how long running steps have to finish."""
-        self.last_words = "; the next worker continues the runs"
-        await self.came.wait()
+        self.exit_message_suffix = "; the next worker continues the runs"
+        await self.signal_received.wait()
         if not quiet:
             grace_text = f"{self._grace_s:g} s" if self._grace_s < 2 * _DAY_S else f"{self._grace_s / _DAY_S:.0f} days"
             say(f"stopping; running steps have {grace_text} to finish, press Ctrl-C again to stop immediately")
@@ -93,10 +93,10 @@ class Interrupts:
         Python calls a signal handler between any two bytecodes of the main thread, so the events are set through the
         loop.
         """
-        if signal_number == signal.SIGINT and self._may_trail_sigterm:
-            self._may_trail_sigterm = False
+        if signal_number == signal.SIGINT and self._sigint_may_follow_sigterm:
+            self._sigint_may_follow_sigterm = False
         elif self.received is not None and signal_number == signal.SIGINT:
-            self._stop_at_once()
+            self._exit_immediately()
             return
         if self.received is not None and not self.is_asking:
             return
@@ -109,16 +109,18 @@ class Interrupts:
         else:
             self._loop.call_soon_threadsafe(self.must_stop.set)
             process_exit.set_deadline(self._grace_s + CLEANUP_S, self.exit_code)
-        self._loop.call_soon_threadsafe(self.came.set)
+        self._loop.call_soon_threadsafe(self.signal_received.set)
 
-    def _stop_at_once(self) -> None:
+    def _exit_immediately(self) -> None:
         # Exiting here is safe: commits are durable, and the operating system releases the worker's lock, so another
         # worker or the next start continues the runs. Only the cursor and the programs that steps have started need
         # cleanup.
         with suppress(OSError, ValueError):
             if sys.stderr.isatty():
                 os.write(sys.stderr.fileno(), _SHOW_CURSOR)
-            os.write(sys.stderr.fileno(), process_exit.last_line(f"\nosp: stopped immediately{self.last_words}"))
+            os.write(
+                sys.stderr.fileno(), process_exit.last_line(f"\nosp: stopped immediately{self.exit_message_suffix}")
+            )
         process_exit.exit_now(ExitCode.INTERRUPTED)
 
     @property

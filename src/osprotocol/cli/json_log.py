@@ -1,8 +1,8 @@
 """Implements ``--log-format json``: everything that the process logs or writes to `sys.stderr` becomes JSON lines.
 
 A log collector needs every line to be a JSON object, including lines from the user's own handlers, ``print`` calls,
-warnings and uncaught exceptions. `log_as_json`, which `log_output.py` calls, patches each of those sources. `to_line`
-formats a record and redacts its secrets.
+warnings and uncaught exceptions. `log_as_json`, which `log_output.py` calls, patches each of those sources.
+`format_record` formats a record and redacts its secrets.
 """
 
 from __future__ import annotations
@@ -27,24 +27,26 @@ from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.redaction import MASK, is_secret_field, redact_text
 from osprotocol.cli import output
 
-_NOT_FIELDS = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "color_message", "is_alert"}
+_IGNORED_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "color_message", "is_alert"}
 """Record attributes that are not copied to the JSON: the standard ones, and those that formatters, uvicorn and our
 alerts add."""
-_OWN_FIELDS = ("time", "level", "logger", "error_class", "stack")
-"""Fields that `to_line` writes itself. A record attribute with such a name gets the prefix ``extra_``."""
+_RESERVED_FIELDS = ("time", "level", "logger", "error_class", "stack")
+"""Fields that `format_record` writes itself. A record attribute with such a name gets the prefix ``extra_``."""
 _MAX_DEPTH = 10
 _MAX_ITEMS = 1_000
-_MAX_BITS = 1_000
+_MAX_INT_BITS = 1_000
 """The size of the largest integer written as a number. Parsers reject larger ones, and Python cannot print huge
 ones."""
 
 
-def to_line(record: logging.LogRecord) -> str:
+def format_record(record: logging.LogRecord) -> str:
     """Return a record as one line of JSON, with secrets redacted. The record's ``extra`` values become fields."""
     message, attributes = _message_of(record), dict(vars(record))
     # structlog passes a dict as the message, with the text under "event".
     if type(record.msg) is dict and not record.args and "event" in record.msg:
-        attributes |= {f"extra_{name}" if name in _NOT_FIELDS else name: value for name, value in record.msg.items()}
+        attributes |= {
+            f"extra_{name}" if name in _IGNORED_ATTRIBUTES else name: value for name, value in record.msg.items()
+        }
         message = format_safely(str, attributes.pop("event"))
     fields: dict[str, Any] = {
         "time": to_iso(int(record.created * US_PER_S)),
@@ -53,8 +55,8 @@ def to_line(record: logging.LogRecord) -> str:
         "message": message,
     }
     for name, value in attributes.items():
-        if name not in _NOT_FIELDS and value is not None and not str(name).startswith("_"):
-            fields[f"extra_{name}" if name in _OWN_FIELDS else name] = value
+        if name not in _IGNORED_ATTRIBUTES and value is not None and not str(name).startswith("_"):
+            fields[f"extra_{name}" if name in _RESERVED_FIELDS else name] = value
     tracer = current_tracer() if "run_id" in fields and not hasattr(record, "is_alert") else None
     if tracer is not None and (context := tracer.current_context()) is not None:
         # The context is a W3C traceparent: version-trace-span-flags.
@@ -66,7 +68,7 @@ def to_line(record: logging.LogRecord) -> str:
         stack = stack or logging.Formatter().formatException(record.exc_info)
     if stack or record.stack_info:
         fields["stack"] = "\n".join(text for text in (stack, record.stack_info) if text)
-    return output.to_json(_plain(fields, ()))
+    return output.to_json(_to_redacted_json(fields, ()))
 
 
 def _message_of(record: logging.LogRecord) -> str:
@@ -76,14 +78,14 @@ def _message_of(record: logging.LogRecord) -> str:
         return f"{format_safely(str, record.msg)} {format_safely(str, record.args)}"
 
 
-def _plain(value: object, ancestor_ids: tuple[int, ...]) -> Any:
+def _to_redacted_json(value: object, ancestor_ids: tuple[int, ...]) -> Any:
     """Convert any value to redacted JSON data. Unknown types and containers that are too large or deep become text.
 
     `ancestor_ids` has the ids of the containers around the value, to detect cycles and limit the depth.
     """
     if value is None or (isinstance(value, float) and math.isfinite(value)):
         return value
-    if isinstance(value, int) and value.bit_length() <= _MAX_BITS:
+    if isinstance(value, int) and value.bit_length() <= _MAX_INT_BITS:
         return value
     if id(value) in ancestor_ids:
         return "<recursion>"
@@ -93,7 +95,7 @@ def _plain(value: object, ancestor_ids: tuple[int, ...]) -> Any:
             return {
                 redact_text(format_safely(str, name)): MASK
                 if is_secret_field(name, member)
-                else _plain(member, path_ids)
+                else _to_redacted_json(member, path_ids)
                 for name, member in value.items()
             }
         if (
@@ -101,13 +103,13 @@ def _plain(value: object, ancestor_ids: tuple[int, ...]) -> Any:
             and isinstance(value, list | tuple | set | frozenset)
             and len(value) <= _MAX_ITEMS
         ):
-            return [_plain(member, path_ids) for member in value]
+            return [_to_redacted_json(member, path_ids) for member in value]
     return redact_text(format_safely(str, value), fully=True)
 
 
 def _line_of(text: str, level: int, logger: str = "osprotocol") -> str:
     """Return plain text as a line of the JSON log."""
-    return to_line(logging.LogRecord(logger, level, "", 0, text, None, None))
+    return format_record(logging.LogRecord(logger, level, "", 0, text, None, None))
 
 
 class _JsonStream(io.TextIOBase):
@@ -116,7 +118,7 @@ class _JsonStream(io.TextIOBase):
     def __init__(self, stream: TextIO) -> None:
         self.stream = stream
         self._lock = threading.RLock()
-        self._unfinished: dict[int, str] = {}
+        self._partial_line_by_thread: dict[int, str] = {}
         """The incomplete last line of each thread, by thread id. `print` writes a line in several pieces."""
 
     def write_line(self, line: str, stream: TextIO | None = None) -> None:
@@ -130,15 +132,15 @@ class _JsonStream(io.TextIOBase):
 
     def write(self, text: str) -> int:
         thread = threading.get_ident()
-        lines, _, rest = (self._unfinished.pop(thread, "") + text).rpartition("\n")
+        lines, _, rest = (self._partial_line_by_thread.pop(thread, "") + text).rpartition("\n")
         if rest:
-            self._unfinished[thread] = rest
+            self._partial_line_by_thread[thread] = rest
         if lines.strip():
             self.write_line(_line_of(lines, logging.WARNING, "stderr"))
         return len(text)
 
     def flush(self) -> None:
-        if threading.get_ident() in self._unfinished:
+        if threading.get_ident() in self._partial_line_by_thread:
             self.write("\n")
 
     def writable(self) -> bool:
@@ -174,7 +176,7 @@ def log_as_json() -> ExitStack:
         elif not hasattr(record, "_osp_is_written"):  # Write a record once, even if several handlers get it.
             vars(record)["_osp_is_written"] = True
             try:
-                stream.write_line(to_line(record), sys.stdout if is_stdout else None)
+                stream.write_line(format_record(record), sys.stdout if is_stdout else None)
             except Exception:  # noqa: BLE001 - logging never raises into the code that logs
                 handler.handleError(record)
 

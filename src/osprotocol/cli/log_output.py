@@ -23,19 +23,21 @@ from osprotocol._values.redaction import redact_text
 from osprotocol.cli.output import clean, say
 
 
-class Format(StrEnum):
+class LogFormatChoice(StrEnum):
     """The formats of the log."""
 
     TEXT = "text"
     JSON = "json"
 
 
-def _use_format(context: typer.Context, log_format: Format) -> Format:
+def _use_format(context: typer.Context, log_format: LogFormatChoice) -> LogFormatChoice:
     """Switch to the JSON log if it was chosen.
 
     Typer calls this before it processes other options, because the option is eager. Their errors are then JSON too.
     """
-    if log_format == Format.JSON and context.parent is not None:  # without a parent, the options are only being parsed
+    if (
+        log_format == LogFormatChoice.JSON and context.parent is not None
+    ):  # without a parent, the options are only being parsed
         from osprotocol.cli.json_log import log_as_json
 
         undo = log_as_json()
@@ -46,7 +48,7 @@ def _use_format(context: typer.Context, log_format: Format) -> Format:
 
 
 LogFormat = Annotated[
-    Format,
+    LogFormatChoice,
     typer.Option(
         "--log-format",
         metavar="FORMAT",

@@ -9,7 +9,7 @@ _ARENA_MAX = -8
 """The ``mallopt`` parameter M_ARENA_MAX from glibc's ``malloc.h``."""
 
 
-def share_memory() -> None:
+def use_single_malloc_arena() -> None:
     """Make all threads of this process allocate from a single malloc arena. Call this before starting any thread.
 
     By default, glibc gives threads separate arenas, and memory freed in one arena cannot be reused in another. That

@@ -57,7 +57,7 @@ def pretty(value: Any) -> str:
 
 def write_value(value: Any) -> None:
     """Print a single value to standard output. In a pipe, passwords are not masked, because a program may need them."""
-    write(pretty(value) if on_terminal() else Exact(pretty(value)))
+    write(pretty(value) if is_stdout_terminal() else Exact(pretty(value)))
 
 
 def write(text: str) -> None:
@@ -83,7 +83,7 @@ def writing_output() -> Iterator[None]:
         raise
 
 
-def on_terminal() -> bool:
+def is_stdout_terminal() -> bool:
     """Return whether standard output is a terminal."""
     return is_terminal(sys.stdout)
 
@@ -94,7 +94,7 @@ def write_table(titles: Sequence[str], rows: Sequence[Sequence[object]], empty_m
     If there are no rows, a terminal shows `empty_message`, and a pipe gets nothing.
     """
     cells = [[clean("" if cell is None else cell) for cell in row] for row in rows]
-    if not on_terminal():
+    if not is_stdout_terminal():
         for row in cells:
             write("\t".join(row))
         return
@@ -136,11 +136,11 @@ def report_truncation(id: str, name: str, large: LargeValue | None) -> None:
         say(f"{name}: the beginning of {large.size:,} bytes; 'osp show {id} --value {name}' prints all of it")
 
 
-def when(moment: datetime | None) -> str:
+def format_when(moment: datetime | None) -> str:
     """Format a time as ``5m ago`` or ``in 2h`` for a terminal, and as ISO 8601 for a pipe. Return "" for None."""
     if moment is None:
         return ""
-    if not on_terminal():
+    if not is_stdout_terminal():
         return instant(moment)
     elapsed = so_far(moment)
     return f"{duration(elapsed)} ago" if elapsed >= timedelta() else f"in {duration(-elapsed)}"

@@ -27,27 +27,33 @@ Queues = Annotated[
 ]
 
 
-class Served(NamedTuple):
+class WorkerScope(NamedTuple):
     """The queues and workflows that a worker serves.
 
     Attributes:
         queues: the value for the argument ``queues`` of `connect`; None without ``--queue``.
         workflows: the names of the workflows whose runs the worker executes.
-        left_out: the queues of imported workflows that the worker does not serve. It is empty with ``--queue``.
+        unserved_queues: the queues of imported workflows that the worker does not serve. It is empty with ``--queue``.
     """
 
     queues: list[str] | None
     workflows: list[str]
-    left_out: list[str]
+    unserved_queues: list[str]
 
     @property
     def notice(self) -> str:
-        """A message that names the queues in `left_out`, and the option that would include them."""
-        all_queues = ",".join(sorted({*self.left_out, *(known_workflows()[name].queue for name in self.workflows)}))
-        return f"not executing runs of queue {', '.join(self.left_out)}; to include them, use --queue {all_queues}"
+        """A message that names the queues in `unserved_queues`, and the option that would include them."""
+        all_queues = ",".join(
+            sorted({*self.unserved_queues, *(known_workflows()[name].queue for name in self.workflows)})
+        )
+        return (
+            f"not executing runs of queue {', '.join(self.unserved_queues)}; to include them, use --queue {all_queues}"
+        )
 
 
-def served_by(targets: Sequence[str], selected: frozenset[str] | None, queue_options: list[str] | None) -> Served:
+def worker_scope(
+    targets: Sequence[str], selected: frozenset[str] | None, queue_options: list[str] | None
+) -> WorkerScope:
     """Return the queues and workflows that a worker serves. Call this after importing its targets.
 
     Args:
@@ -62,7 +68,7 @@ def served_by(targets: Sequence[str], selected: frozenset[str] | None, queue_opt
     if not targets:
         if queue_options:
             raise CommandError("--queue needs a TARGET with the workflows of that queue")
-        return Served(None, [], [])
+        return WorkerScope(None, [], [])
     queues, workflow_by_name = chosen_queues(queue_options or None, "--queue"), known_workflows()
     for workflow in named_workflows(targets):
         if workflow.queue not in queues and not queue_options:
@@ -75,6 +81,6 @@ def served_by(targets: Sequence[str], selected: frozenset[str] | None, queue_opt
     # A queue that the workflows do not declare gets only runs that were explicitly started in it, and those can belong
     # to any workflow.
     serves_any_workflow = queue_options and (not names_in_queues or queues - {DEFAULT_QUEUE, *known_queues()})
-    return Served(
+    return WorkerScope(
         sorted(queues) if queue_options else None, names if serves_any_workflow else names_in_queues, left_out
     )

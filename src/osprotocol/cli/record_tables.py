@@ -48,7 +48,7 @@ def lines_with_tables(value: dict[str, Any] | list[dict[str, Any]], width: int) 
     if isinstance(value, dict):
         return [line for name, field in value.items() for line in _field_lines(name, field, width)]
     count = f"({len(value):,} {'record' if len(value) == 1 else 'records'})"
-    return [*(_table(value, width) or _listed(value, width)), count]
+    return [*(_table_lines(value, width) or _list_lines(value, width)), count]
 
 
 def _field_lines(name: str, value: Any, width: int) -> list[str]:
@@ -63,7 +63,7 @@ def _field_lines(name: str, value: Any, width: int) -> list[str]:
     return [f"{label}:", *(_INDENT + line for line in value_lines)]
 
 
-def _listed(records: list[dict[str, Any]], width: int) -> list[str]:
+def _list_lines(records: list[dict[str, Any]], width: int) -> list[str]:
     """Return the records one below the other, with a line for each field."""
     lines: list[str] = []
     for record in records:
@@ -72,7 +72,7 @@ def _listed(records: list[dict[str, Any]], width: int) -> list[str]:
     return lines
 
 
-def _table(records: list[dict[str, Any]], width: int) -> list[str] | None:
+def _table_lines(records: list[dict[str, Any]], width: int) -> list[str] | None:
     """Return the lines of a table with a column for each key of any record.
 
     Return None if the table would be too wide or misleading, so that the caller lists the records instead.
@@ -109,10 +109,10 @@ def _may_reorder(cell: str) -> bool:
 
 def _cell(value: Any) -> str:
     """Return a value in one line: as JSON, except for a text that needs no quotes."""
-    return value if isinstance(value, str) and _is_plain(value) else to_json(value)
+    return value if isinstance(value, str) and _needs_no_quotes(value) else to_json(value)
 
 
-def _is_plain(text: str) -> bool:
+def _needs_no_quotes(text: str) -> bool:
     """Return whether a string is unambiguous without quotes. ``Rome`` is, but ``42``, ``null`` and "" are not."""
     is_visible = bool(text) and text.isprintable() and not has_invisible(text)
     if not is_visible or _LOOKS_LIKE_SYNTAX.search(text):

@@ -24,7 +24,17 @@ from osprotocol.cli.session import Session
 from osprotocol.connect import shown_url
 
 F = TypeVar("F", bound=Callable[..., Any])
-_SELECTING = ("--workflow", "--label", "--text", "--arguments", "--failure", "--parent", "--queue", "--kind", "--run")
+_SELECTOR_OPTIONS = (
+    "--workflow",
+    "--label",
+    "--text",
+    "--arguments",
+    "--failure",
+    "--parent",
+    "--queue",
+    "--kind",
+    "--run",
+)
 """The options that select what a command acts on. `_Command` rejects conflicting values for them."""
 
 Db = Annotated[
@@ -60,7 +70,7 @@ class RunFilter(dict[str, Any]):
     A command that has a parameter of this type gets the options --status, --workflow, --label and --text for it.
     """
 
-    _empty: tuple[str, ...] = ()
+    _empty_options: tuple[str, ...] = ()
     """The options whose value was "", as from an unset shell variable.
 
     A command that lists runs ignores them. A command that changes runs rejects them, because it would otherwise act on
@@ -88,7 +98,7 @@ def _filter_from_options(
     """Build a `RunFilter`. `command` copies this signature into each command that takes a filter."""
     options = {"status": status, "workflow": workflow, "label": label, "text": text}
     run_filter = RunFilter({name: value for name, value in options.items() if value})
-    run_filter._empty = tuple(f"--{name}" for name, value in options.items() if value == "")
+    run_filter._empty_options = tuple(f"--{name}" for name, value in options.items() if value == "")
     return run_filter
 
 
@@ -153,7 +163,7 @@ def _single_address(addresses: list[str] | None) -> str | None:
 
 
 class _Command(TyperCommand):
-    """A command that rejects different values for a single-valued option in `_SELECTING`.
+    """A command that rejects different values for a single-valued option in `_SELECTOR_OPTIONS`.
 
     Typer would silently keep the last value, so ``osp cancel -w a -w b`` would leave the runs of ``a`` running.
     """
@@ -161,7 +171,7 @@ class _Command(TyperCommand):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Check for repeated options, and then parse the command line as usual."""
         options = (parameter for parameter in self.params if isinstance(parameter, TyperOption))
-        single_valued = [option for option in options if option.opts[0] in _SELECTING and not option.multiple]
+        single_valued = [option for option in options if option.opts[0] in _SELECTOR_OPTIONS and not option.multiple]
         # Parse once with a throwaway parser that collects every value. Typer sets `resilient_parsing` during shell
         # completion, when no error may be raised.
         if single_valued and not ctx.resilient_parsing:
@@ -194,7 +204,7 @@ async def _run_with_exit_deadline(work: Awaitable[int | None]) -> int | None:
         code = await work
         return code
     finally:
-        if process_exit.has_leftovers:
+        if process_exit.has_abandoned_steps:
             process_exit.set_deadline(CLEANUP_S, code or 0)
             flush_output()
 

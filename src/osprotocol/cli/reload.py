@@ -20,13 +20,13 @@ import typer
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.platform import STOP_SIGNALS, system
-from osprotocol.cli.env_option import ALREADY_APPLIED
+from osprotocol.cli.env_option import ALREADY_APPLIED_VARIABLE
 from osprotocol.cli.output import say
 from osprotocol.cli.target import target_files
 
-_SUPERVISED = "_OSP_RELOAD_SUPERVISED"
+_SUPERVISED_VARIABLE = "_OSP_RELOAD_SUPERVISED"
 """The environment variable that marks a process as the supervisor's child."""
-_CHECK_MS = 200
+_POLL_INTERVAL_MS = 200
 """How often the supervisor checks whether the child has exited, while no file changes."""
 
 Reload = Annotated[
@@ -40,9 +40,9 @@ def is_supervised() -> bool:
     """Return whether this process is the child of `supervise`. The first call also lets the supervisor stop it."""
     # Remove the variable, so that programs started by steps do not inherit it; the cache keeps the answer. Comparing
     # the parent's process id would not work, because a launcher may stand between the two processes.
-    if os.environ.pop(_SUPERVISED, None) is None:
+    if os.environ.pop(_SUPERVISED_VARIABLE, None) is None:
         return False
-    system.heed_supervisor()
+    system.listen_for_stop()
     return True
 
 
@@ -60,12 +60,12 @@ def supervise(targets: list[str] | None) -> int:
     for signal_number in STOP_SIGNALS:
         if signal.getsignal(signal_number) is not signal.SIG_IGN:
             signal.signal(signal_number, lambda *_: stop.set())
-    folders = _folders_of(targets or [])
+    folders = _folders_to_watch(targets or [])
     changes = watchfiles.watch(
         *folders,
         watch_filter=watchfiles.PythonFilter(),
         stop_event=stop,
-        rust_timeout=_CHECK_MS,
+        rust_timeout=_POLL_INTERVAL_MS,
         yield_on_timeout=True,
         ignore_permission_denied=True,
     )
@@ -73,7 +73,7 @@ def supervise(targets: list[str] | None) -> int:
     # already being watched, so no edit after its start is missed.
     for changed in changes:
         if changed:
-            say(f"{', '.join(sorted({_shown(Path(path)) for _, path in changed})[:3])} changed; restarting")
+            say(f"{', '.join(sorted({_display_path(Path(path)) for _, path in changed})[:3])} changed; restarting")
         if changed or child.process is None:
             child.stop()
             if not stop.is_set():
@@ -82,13 +82,13 @@ def supervise(targets: list[str] | None) -> int:
     return child.stop()
 
 
-def _shown(file: Path) -> str:
+def _display_path(file: Path) -> str:
     """Return a path relative to the working directory, or unchanged if it is on another Windows drive."""
     working_directory = Path.cwd()
     return os.path.relpath(file) if file.drive == working_directory.drive else str(file)
 
 
-def _folders_of(targets: list[str]) -> list[Path]:
+def _folders_to_watch(targets: list[str]) -> list[Path]:
     """Return the working directory, and the folders of target files outside it."""
     working_directory = Path.cwd()
     files = [file.resolve() for file in target_files(targets)]
@@ -104,19 +104,19 @@ class _Child:
     def __init__(self) -> None:
         self.process: subprocess.Popen[bytes] | None = None
         self._ask_to_stop: Callable[[], None] = lambda: None
-        self._is_reported = False
+        self._is_exit_reported = False
 
     def start(self) -> None:
         command = [sys.executable, *sys.orig_argv[1:]]
         # The child inherits the variables from --env-file, and must not read those files again: one may be a pipe.
-        environment = {**os.environ, _SUPERVISED: "1", ALREADY_APPLIED: "1"}
-        self._is_reported = False
+        environment = {**os.environ, _SUPERVISED_VARIABLE: "1", ALREADY_APPLIED_VARIABLE: "1"}
+        self._is_exit_reported = False
         self.process, self._ask_to_stop = system.start_supervised(command, environment)
 
     def report_exit(self) -> None:
         """Print a notice, once, if the child has exited by itself."""
-        if self.process is not None and not self._is_reported and self.process.poll() is not None:
-            self._is_reported = True
+        if self.process is not None and not self._is_exit_reported and self.process.poll() is not None:
+            self._is_exit_reported = True
             say(f"ended with exit code {self.process.returncode}; waiting for a change")
 
     def stop(self) -> int:

@@ -14,7 +14,7 @@ import typer
 
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.session import embedded_engine_of
-from osprotocol.cli.values import duration, is_bare_number
+from osprotocol.cli.values import is_bare_number, parse_duration
 from osprotocol.client import Client
 
 Keep = Annotated[
@@ -37,7 +37,7 @@ def read_keep(text: str | None) -> timedelta | None:
         return None
     if is_bare_number(text):
         raise CommandError(f"--keep: {text!r} has no unit; add one, as in 90d or 12h")
-    keep = duration(text, "--keep")
+    keep = parse_duration(text, "--keep")
     if not keep:
         raise CommandError(f"--keep: {text!r} would delete each run as it ends; to keep all runs, leave the option out")
     return keep

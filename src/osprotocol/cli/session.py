@@ -52,14 +52,14 @@ class Session:
         return without_line_end(self.url or "") or address_in_environment()
 
     @property
-    def shown(self) -> str:
+    def redacted_address(self) -> str:
         """The address without its password; empty if there is no address."""
         return shown_url(self.address) if self.address else ""
 
     @property
     def location(self) -> str:
         """The absolute path of the file, or the URL without its password."""
-        return clean(self.database() or self.shown)
+        return clean(self.database() or self.redacted_address)
 
     @property
     def command_prefix(self) -> str:
@@ -71,7 +71,7 @@ class Session:
         # The address may have come from an env file that cannot be read again, such as a pipe.
         may_lose_address = len(readable_again) < len(self.env_files)
         if self.url or (may_lose_address and self.address):
-            words += ["--db", system.quote(self.shown)]
+            words += ["--db", system.quote(self.redacted_address)]
         return " ".join(words)
 
     @property
@@ -80,7 +80,7 @@ class Session:
         return is_server(self.address or "")
 
     @property
-    def is_shared(self) -> bool:
+    def is_postgres(self) -> bool:
         """Whether the address is a PostgreSQL database, which several machines can share."""
         return is_postgres(self.address or "")
 
@@ -96,12 +96,12 @@ class Session:
         address = self.address
         if address is None:
             return find_database(Path.cwd())
-        if self.is_remote or self.is_shared or "\x00" in address:
+        if self.is_remote or self.is_postgres or "\x00" in address:
             return None
         check_sqlite()
         return Path(path_of(address)).absolute()
 
-    def no_database(self, path: Path, advice: str) -> CommandError:
+    def no_database_error(self, path: Path, advice: str) -> CommandError:
         """Return the error for a database file that does not exist.
 
         If a ``.env`` file that was not loaded names another database, the error says so instead of giving `advice`.
@@ -121,7 +121,7 @@ class Session:
         """
         path = None if create else self.database()
         if path is not None and not path.exists():
-            raise self.no_database(path, "'osp run' creates one, or choose another one with --db")
+            raise self.no_database_error(path, "'osp run' creates one, or choose another one with --db")
         # Change the limit on open files only if `osp` is the program of this process, and not called from another.
         if worker and process_exit.is_ours:
             raise_descriptor_limit()
@@ -145,7 +145,7 @@ class Session:
         """
         if self.is_remote:
             advice = "use --db on the server's machine" + ("" if alternative is None else f", or {alternative}")
-            raise CommandError(f"{self.shown!r} is a server, but this command needs its database; {advice}")
+            raise CommandError(f"{self.redacted_address!r} is a server, but this command needs its database; {advice}")
         async with self.connect(create=create) as client:
             yield services_of(client)
 

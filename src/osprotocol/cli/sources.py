@@ -15,7 +15,7 @@ from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
 from osprotocol.errors import InvalidOptionError
 
-_LINE_BYTES = 65_536
+_MAX_LINE_BYTES = 65_536
 """The size limit for reading a single line of standard input."""
 
 
@@ -73,11 +73,15 @@ def read_stdin(*, one_line: bool = False, max_bytes: int = VALUE_BYTES) -> str:
     if stream is None:
         raise CommandError("standard input is closed")
     if not isinstance(stream, io.TextIOWrapper):  # a program that calls `osp` has replaced it
-        return (stream.readline(_LINE_BYTES) if one_line else stream.read()).lstrip(BYTE_ORDER_MARK)
-    data = stream.buffer.readline(_LINE_BYTES) if one_line else read_at_most(stream.buffer, "standard input", max_bytes)
+        return (stream.readline(_MAX_LINE_BYTES) if one_line else stream.read()).lstrip(BYTE_ORDER_MARK)
+    data = (
+        stream.buffer.readline(_MAX_LINE_BYTES)
+        if one_line
+        else read_at_most(stream.buffer, "standard input", max_bytes)
+    )
     # In UTF-16 and UTF-32, the line feed byte is only part of a character, so `readline` stopped too early.
     if one_line and is_wide(data):
-        data += stream.buffer.read(_LINE_BYTES)
+        data += stream.buffer.read(_MAX_LINE_BYTES)
     return decode_text(data, "standard input", otherwise=stream.encoding)
 
 

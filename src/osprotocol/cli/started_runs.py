@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import START_STEP
-from osprotocol._terminal.display import own_title
+from osprotocol._terminal.display import custom_title
 from osprotocol._text.outlines import Outline
 from osprotocol._text.status import limit_waits, own_pause
 from osprotocol.engine import Engine, EventHead, Filter
@@ -27,9 +27,9 @@ if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
 
 # The HTTP API has no bulk query, only pages and single runs. These limit how much is read through it.
-_REMOTE_EVENTS = 5_000
-_REMOTE_CHILDREN = 1_000
-_REMOTE_SINGLE_RUNS = 25
+_MAX_REMOTE_EVENTS = 5_000
+_MAX_REMOTE_CHILDREN = 1_000
+_MAX_REMOTE_SINGLE_RUNS = 25
 
 
 class StartedRuns(NamedTuple):
@@ -62,7 +62,7 @@ async def _from_database(engine: EmbeddedEngine, run: RunSnapshot, steps: Sequen
     id_by_key = _run_ids(steps, heads)
     outlines = await engine.readers.read(lambda reader: outlines_of(reader, list(id_by_key.values())))
     child_ids = await engine.readers.read(lambda reader: newest_child_ids(reader, run.id, limits.PAGE_SIZE))
-    return StartedRuns(_by_key(id_by_key, outlines), child_ids)
+    return StartedRuns(_outlines_by_step_key(id_by_key, outlines), child_ids)
 
 
 async def _from_server(engine: Engine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
@@ -72,15 +72,15 @@ async def _from_server(engine: Engine, run: RunSnapshot, steps: Sequence[StepRec
     child_ids = [child.id for child in snapshots[: limits.PAGE_SIZE]]
     listed_ids = {child.id for child in snapshots}
     unlisted_ids = [run_id for run_id in id_by_key.values() if run_id not in listed_ids]
-    for run_id in unlisted_ids[:_REMOTE_SINGLE_RUNS]:
+    for run_id in unlisted_ids[:_MAX_REMOTE_SINGLE_RUNS]:
         with suppress(RunNotFoundError):  # it was deleted
             snapshots.append((await engine.get(run_id)).read())
-    return StartedRuns(_by_key(id_by_key, map(_outline_of, snapshots)), child_ids)
+    return StartedRuns(_outlines_by_step_key(id_by_key, map(_outline_of, snapshots)), child_ids)
 
 
 async def _last_heads(engine: Engine, run: RunSnapshot) -> list[EventHead]:
-    """Return the heads of the current chapter's newest events, at most `_REMOTE_EVENTS` of them."""
-    first = max(run.chapter_event - 1, run.event - _REMOTE_EVENTS)
+    """Return the heads of the current chapter's newest events, at most `_MAX_REMOTE_EVENTS` of them."""
+    first = max(run.chapter_event - 1, run.event - _MAX_REMOTE_EVENTS)
     heads: list[EventHead] = []
     for after in range(first, run.event, limits.PAGE_SIZE):
         heads += await engine.read_heads(run.id, after, limits.PAGE_SIZE)
@@ -90,7 +90,7 @@ async def _last_heads(engine: Engine, run: RunSnapshot) -> list[EventHead]:
 async def _newest_children(engine: Engine, run: RunSnapshot) -> list[RunSnapshot]:
     children: list[RunSnapshot] = []
     cursor = None
-    for _ in range(_REMOTE_CHILDREN // limits.PAGE_SIZE):
+    for _ in range(_MAX_REMOTE_CHILDREN // limits.PAGE_SIZE):
         page = await engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE, cursor)
         children += page.items
         cursor = page.next_cursor
@@ -103,7 +103,7 @@ def _outline_of(run: RunSnapshot) -> Outline:
     return Outline(
         id=run.id,
         workflow=run.workflow,
-        title=own_title(run),
+        title=custom_title(run),
         status=run.status.value,
         started_at=run.started_at,
         is_cancelling=run.cancelling,
@@ -135,6 +135,6 @@ def _run_ids(steps: Sequence[StepRecord], heads: Sequence[EventHead]) -> dict[st
     return id_by_key
 
 
-def _by_key(id_by_key: dict[str, str], outlines: Iterable[Outline]) -> dict[str, Outline]:
+def _outlines_by_step_key(id_by_key: dict[str, str], outlines: Iterable[Outline]) -> dict[str, Outline]:
     outline_by_id = {outline.id: outline for outline in outlines}
     return {key: outline_by_id[run_id] for key, run_id in id_by_key.items() if run_id in outline_by_id}

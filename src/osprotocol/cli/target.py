@@ -29,9 +29,9 @@ from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.errors import BlockingCallError, OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
 
-_CODE = "target"
+_ERROR_CODE = "target"
 """The code of this module's errors in ``--json`` output."""
-_UNGUARDED = "it runs a program when it is imported; put that below 'if __name__ == \"__main__\":'"
+_MAIN_GUARD_ADVICE = "it runs a program when it is imported; put that below 'if __name__ == \"__main__\":'"
 """The advice for a script that has no ``__main__`` guard."""
 
 
@@ -43,9 +43,9 @@ def load_workflow(target: str) -> Workflow[..., Any]:
     Raises:
         CommandError: the module cannot be imported, lacks the workflow, or has several and the target names none.
     """
-    if _is_name(target):
+    if _is_bare_workflow_name(target):
         return known_workflows()[target]
-    location, name = _split(target)
+    location, name = _split_target(target)
     module = _load(location)
     if name is not None:
         workflow = getattr(module, name, None)
@@ -53,14 +53,16 @@ def load_workflow(target: str) -> Workflow[..., Any]:
             workflow = known_workflows().get(name)
         if workflow is None:
             raise CommandError(
-                f"{location} has no workflow {name!r}; it has {_names(_workflows_of(module))}",
-                _CODE,
+                f"{location} has no workflow {name!r}; it has {_workflow_names_text(_workflows_of(module))}",
+                _ERROR_CODE,
                 ExitCode.NOT_FOUND,
             )
         return workflow
     workflows = _workflows_of(module)
     if len(workflows) != 1:
-        raise CommandError(f"{location} has {_names(workflows)}; choose one with {location}:WORKFLOW", _CODE)
+        raise CommandError(
+            f"{location} has {_workflow_names_text(workflows)}; choose one with {location}:WORKFLOW", _ERROR_CODE
+        )
     return workflows[0]
 
 
@@ -72,11 +74,15 @@ def load_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
     """
     workflow_by_name: dict[str, Workflow[..., Any]] = {}
     for target in targets:
-        location, name = _split(target)
-        workflows = [load_workflow(target)] if name is not None or _is_name(target) else _workflows_of(_load(location))
+        location, name = _split_target(target)
+        workflows = (
+            [load_workflow(target)]
+            if name is not None or _is_bare_workflow_name(target)
+            else _workflows_of(_load(location))
+        )
         if not workflows:
             advice = "decorate one with @workflow or @task, or import a module that has one"
-            raise CommandError(f"{location} has no workflow; {advice}", _CODE, ExitCode.NOT_FOUND)
+            raise CommandError(f"{location} has no workflow; {advice}", _ERROR_CODE, ExitCode.NOT_FOUND)
         workflow_by_name.update((workflow.name, workflow) for workflow in workflows)
     return [workflow_by_name[name] for name in sorted(workflow_by_name)]
 
@@ -91,9 +97,9 @@ def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
         CommandError: a target has no workflow.
     """
     # Django has already imported the workflows of every app, so "all registered workflows" would be too many.
-    if django_project.has_app() and django_project.APP not in targets:
+    if django_project.has_app() and django_project.APP_NAME not in targets:
         return frozenset(workflow.name for workflow in load_workflows(targets))
-    module_targets = [target for target in targets if _split(target)[1] is None]
+    module_targets = [target for target in targets if _split_target(target)[1] is None]
     load_workflows(module_targets)
     if len(module_targets) == len(targets):
         return None
@@ -106,10 +112,14 @@ def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
 
 def named_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
     """Return the workflows that the targets name explicitly, skipping targets that are only a location."""
-    return [load_workflow(target) for target in targets if _split(target)[1] is not None or _is_name(target)]
+    return [
+        load_workflow(target)
+        for target in targets
+        if _split_target(target)[1] is not None or _is_bare_workflow_name(target)
+    ]
 
 
-def _is_name(target: str) -> bool:
+def _is_bare_workflow_name(target: str) -> bool:
     """Return whether a target is a bare workflow name, which is allowed in a Django project.
 
     If an imported module with workflows has the same name, the target means that module.
@@ -118,20 +128,20 @@ def _is_name(target: str) -> bool:
 
 
 def _has_workflows(module: ModuleType | None) -> bool:
-    return module is not None and bool(_own(module))
+    return module is not None and bool(_workflows_in_module(module))
 
 
 def target_files(targets: Sequence[str]) -> list[Path]:
     """Return the files that targets name, without importing them."""
-    return [Path(location) for location, _ in map(_split, targets) if location.endswith(".py")]
+    return [Path(location) for location, _ in map(_split_target, targets) if location.endswith(".py")]
 
 
-def _split(target: str) -> tuple[str, str | None]:
+def _split_target(target: str) -> tuple[str, str | None]:
     """Split a target into its location and its workflow name, which is None if the target has no name."""
     # Reject a database URL first and without quoting it, because the other errors would print its password.
     if "://" in target or (may_have_password(target) and not os.path.isfile(target.rpartition(":")[0])):
         raise CommandError(
-            "a URL is not a target; pass it with --db, and use module:workflow or file.py:workflow", _CODE
+            "a URL is not a target; pass it with --db, and use module:workflow or file.py:workflow", _ERROR_CODE
         )
     location, colon, name = target.rpartition(":")
     # On Windows, the colon in ``C:\flow.py`` does not introduce a workflow's name.
@@ -139,21 +149,21 @@ def _split(target: str) -> tuple[str, str | None]:
     if not colon or is_colon_of_drive:
         location, colon, name = target, "", ""
     if not location or (colon and not name):
-        raise CommandError(f"{target!r} is not a target; use module:workflow or file.py:workflow", _CODE)
+        raise CommandError(f"{target!r} is not a target; use module:workflow or file.py:workflow", _ERROR_CODE)
     return location, name or None
 
 
 def _workflows_of(module: ModuleType) -> list[Workflow[..., Any]]:
     """Return the workflows that a location alone means: those in the module, or else those of its imports."""
-    return _own(module) or imported_workflows(module)
+    return _workflows_in_module(module) or imported_workflows(module)
 
 
-def _own(module: ModuleType) -> list[Workflow[..., Any]]:
+def _workflows_in_module(module: ModuleType) -> list[Workflow[..., Any]]:
     """Return the workflows that a module defines, or if there are none, those that it has imported by name.
 
     The module of our Django app stands for all workflows of the project.
     """
-    if module.__name__ == django_project.APP:
+    if module.__name__ == django_project.APP_NAME:
         return list(known_workflows().values())
     workflow_by_name = {member.name: member for member in vars(module).values() if isinstance(member, Workflow)}
     if django_project.has_app():  # The workflows that wrap Django tasks are not attributes of their module.
@@ -166,7 +176,7 @@ def _own(module: ModuleType) -> list[Workflow[..., Any]]:
     return defined or list(workflow_by_name.values())
 
 
-def _names(workflows: Sequence[Workflow[..., Any]]) -> str:
+def _workflow_names_text(workflows: Sequence[Workflow[..., Any]]) -> str:
     return "the workflows " + ", ".join(workflow.name for workflow in workflows) if workflows else "no workflow"
 
 
@@ -186,21 +196,21 @@ def importing(location: str) -> Iterator[None]:
     except BlockingCallError as error:
         if error.what != "osprotocol.run()":
             raise
-        raise CommandError(f"cannot import {location}: {_UNGUARDED}", _CODE) from None
+        raise CommandError(f"cannot import {location}: {_MAIN_GUARD_ADVICE}", _ERROR_CODE) from None
     except (OSProtocolError, CommandError):
         raise
     except ModuleNotFoundError as error:
         # Distinguish a target that does not exist from a target that imports a missing module.
         if error.name is not None and location.startswith(error.name):
-            raise CommandError(_missing(location), _CODE, ExitCode.NOT_FOUND) from None
-        raise _broken(location, error) from None
+            raise CommandError(_missing_module_message(location), _ERROR_CODE, ExitCode.NOT_FOUND) from None
+        raise _import_error(location, error) from None
     except KeyboardInterrupt:
         raise
     except BaseException as error:  # noqa: BLE001 - the user's module may raise anything, SystemExit too
-        raise _broken(location, error) from None
+        raise _import_error(location, error) from None
 
 
-def _missing(location: str) -> str:
+def _missing_module_message(location: str) -> str:
     """Return the message for a module that does not exist. In a Django project, suggest a similar workflow name."""
     if not django_project.has_app():
         return f"module {location!r} does not exist"
@@ -212,7 +222,7 @@ def _missing(location: str) -> str:
     return f"there is no workflow or module {location!r}; {advice}"
 
 
-def _broken(location: str, error: BaseException) -> CommandError:
+def _import_error(location: str, error: BaseException) -> CommandError:
     """Return the error for a module whose import raised, with the failing line and advice for common causes."""
     frames = traceback.extract_tb(error.__traceback__)
     last_frame = frames[-1] if frames else None
@@ -225,13 +235,15 @@ def _broken(location: str, error: BaseException) -> CommandError:
         line_suffix = f" at {error.filename}:{error.lineno}"
     text = error.msg if isinstance(error, SyntaxError) else str(error)
     if isinstance(error, RuntimeError) and "asyncio.run()" in text:
-        text = _UNGUARDED
+        text = _MAIN_GUARD_ADVICE
     elif isinstance(error, SystemExit) and error.code == ExitCode.USAGE:
         # Exit code 2 suggests that the script's argparse ran on import and rejected the options of `osp`.
-        text, line_suffix = f"{text}; {_UNGUARDED}", ""
+        text, line_suffix = f"{text}; {_MAIN_GUARD_ADVICE}", ""
     if type(error).__name__ == "AppRegistryNotReady" or "settings are not configured" in text:
-        return CommandError(f"cannot import {location}: Django is not set up; {django_project.ADVICE}", _CODE)
-    return CommandError(f"cannot import {location}: {type(error).__name__}: {text}{line_suffix}", _CODE)
+        return CommandError(
+            f"cannot import {location}: Django is not set up; {django_project.SETUP_ADVICE}", _ERROR_CODE
+        )
+    return CommandError(f"cannot import {location}: {type(error).__name__}: {text}{line_suffix}", _ERROR_CODE)
 
 
 def _import_module(name: str) -> ModuleType:
@@ -259,7 +271,7 @@ def _import_from_package(path: Path, root: Path) -> ModuleType:
     # The top folder's name may contain a dot, or may resolve to another installed package.
     if root / parts[0] not in package_folders:
         problem = f"{path} has relative imports, but {name} is not its module name; rename the folder {parts[0]}"
-        raise CommandError(problem, _CODE)
+        raise CommandError(problem, _ERROR_CODE)
     return importlib.import_module(name)
 
 
@@ -270,7 +282,7 @@ def _import_file(path: Path) -> ModuleType:
     after the file.
     """
     if not path.is_file():
-        raise CommandError(f"file {path} does not exist", _CODE, ExitCode.NOT_FOUND)
+        raise CommandError(f"file {path} does not exist", _ERROR_CODE, ExitCode.NOT_FOUND)
     path = path.resolve()
     if django_project.has_app():  # a second import would define the workflows of an app's module twice
         for loaded_module in list(sys.modules.values()):

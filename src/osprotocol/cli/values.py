@@ -1,11 +1,12 @@
 """Parses command-line text into values: durations, times, labels, answers and the inputs of workflows.
 
-`value_for` converts one text according to a JSON Schema, so that ``42`` is a number for an ``int`` parameter and a
-string for a ``str`` parameter. `input_of` builds a workflow's arguments from several *words* (command-line arguments).
+`parse_value` converts one text according to a JSON Schema, so that ``42`` is a number for an ``int`` parameter and a
+string for a ``str`` parameter. `parse_input` builds a workflow's arguments from several *words* (command-line
+arguments).
 
 A workflow's *main parameter* is the one that may be passed without its name: the only required parameter, or the first
-if none is required (`only_name`). The arguments `option` and `subject` name what is being parsed, for error messages.
-`root` is the outermost schema, in which ``$ref`` is resolved.
+if none is required (`bare_parameter_name`). The arguments `option` and `subject` name what is being parsed, for error
+messages. `root` is the outermost schema, in which ``$ref`` is resolved.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from difflib import get_close_matches
 from typing import Any, cast
 
-from osprotocol._definition.parameters import bare_fields, named, only_name, other_bare_fields
+from osprotocol._definition.parameters import as_named_fields, bare_fields, bare_parameter_name, other_bare_fields
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import SystemClock, to_datetime
 from osprotocol._foundation.durations import read_duration
-from osprotocol._text.dates import compact_date, iso_duration, read_date, read_moment, read_time
-from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number
+from osprotocol._text.dates import compact_date, iso_duration, parse_date, parse_datetime, parse_time
+from osprotocol._text.numbers import AmbiguousError, DecimalMark, decimal_mark, parse_number
 from osprotocol._values.parsing import parse
 from osprotocol._values.schemas.reader import DECIMAL, is_text, plain_schema, properties_of, unwrap
 from osprotocol.cli.exits import CommandError
@@ -34,15 +35,15 @@ from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.retry import Retry
 
 _JSON_NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
-_ISO = re.compile(r"\d{4}-\d\d-\d\d(\Z|T)|\d\d:\d\d(:|\Z)")
+_ISO_START = re.compile(r"\d{4}-\d\d-\d\d(\Z|T)|\d\d:\d\d(:|\Z)")
 """Matches the start of an ISO 8601 date or time."""
-_DIGITS = 9
+_MAX_RETRY_DIGITS = 9
 """The most digits that the count in ``--retry`` may have."""
-_MISSPELT = 0.75
+_MISSPELLING_CUTOFF = 0.75
 """The `difflib` similarity, from 0 to 1, at which one name is taken for a misspelling of another."""
 
 
-def duration(text: str, option: str) -> timedelta:
+def parse_duration(text: str, option: str) -> timedelta:
     """Parse a duration such as ``90s``, ``1h 30m``, ``5min``, ``7d`` or ``PT2H``. A bare number means seconds."""
     seconds = read_duration(text, is_bare_allowed=True)
     if seconds is None:
@@ -62,36 +63,36 @@ def is_bare_number(text: str) -> bool:
     return is_duration(text) and not any(map(str.isalpha, text))
 
 
-def moment(text: str, option: str, zone: tzinfo = UTC) -> datetime:
+def parse_past_time(text: str, option: str, zone: tzinfo = UTC) -> datetime:
     """Parse a time in the past: a duration before now, or a date or time, by default in `zone`."""
     if is_duration(text):
-        return to_datetime(SystemClock().now()) - duration(text, option)
-    parsed = _instant(text, option)
+        return to_datetime(SystemClock().now()) - parse_duration(text, option)
+    parsed = _parse_datetime(text, option)
     return parsed if parsed.tzinfo is not None else parsed.replace(tzinfo=zone)
 
 
-def start_time(text: str, option: str) -> datetime | timedelta:
+def parse_start_time(text: str, option: str) -> datetime | timedelta:
     """Parse when a run should start: a delay, a time with its time zone, or a date.
 
     A date means the start of that day in this machine's time zone. A time of day without a zone is rejected.
     """
     if is_duration(text):
-        return duration(text, option)
-    parsed = _instant(text, option)
+        return parse_duration(text, option)
+    parsed = _parse_datetime(text, option)
     if parsed.tzinfo is not None:
         return parsed
     try:
-        read_date(text, None)
+        parse_date(text, None)
     except ValueError:
         raise CommandError(f"{option}: {text!r} has no time zone; add one, as in 2026-12-24T09:00+01:00") from None
     return _in_local_zone(parsed, option)
 
 
-def ending(text: str, option: str) -> datetime:
+def parse_end_time(text: str, option: str) -> datetime:
     """Parse a time in the future: a duration from now, or a date or time, by default in this machine's time zone."""
     if is_duration(text):
-        return to_datetime(SystemClock().now()) + duration(text, option)
-    parsed = _instant(text, option)
+        return to_datetime(SystemClock().now()) + parse_duration(text, option)
+    parsed = _parse_datetime(text, option)
     return parsed if parsed.tzinfo is not None else _in_local_zone(parsed, option)
 
 
@@ -102,11 +103,11 @@ def _in_local_zone(local: datetime, option: str) -> datetime:
         raise CommandError(f"{option}: the year {local.year} is out of range") from None
 
 
-def _instant(text: str, option: str) -> datetime:
+def _parse_datetime(text: str, option: str) -> datetime:
     """Parse a date or time in ISO 8601 or an everyday notation. The result is naive unless the text has a time zone."""
     with suppress(ValueError):
         return datetime.fromisoformat(text.strip().upper())
-    for read in (read_date, read_moment):
+    for read in (parse_date, parse_datetime):
         try:
             # None means that the locale is unknown, so an ambiguous date is an error instead of a guess.
             return datetime.fromisoformat(read(text, None))
@@ -117,17 +118,17 @@ def _instant(text: str, option: str) -> datetime:
     raise CommandError(f"{option}: {text!r} is not a duration such as 2h or an ISO 8601 date")
 
 
-def retry(text: str) -> Retry:
+def parse_retry(text: str) -> Retry:
     """Parse ``--retry RETRIES[:DELAY[:BACKOFF]]``, as in ``3``, ``3:1s`` or ``3:1s:exponential``."""
     attempts, _, rest = text.partition(":")
     delay, _, backoff = rest.partition(":")
     backoff = backoff.lower()
-    is_number = attempts.isascii() and attempts.isdigit() and len(attempts) <= _DIGITS
+    is_number = attempts.isascii() and attempts.isdigit() and len(attempts) <= _MAX_RETRY_DIGITS
     if not is_number or backoff not in ("", "none", "linear", "exponential"):
         raise CommandError(f"--retry: {text!r} must have the form N, N:DELAY or N:DELAY:none|linear|exponential")
     options: dict[str, Any] = {"attempts": int(attempts)}
     if delay:
-        options["delay_ms"] = duration(delay, "--retry")
+        options["delay_ms"] = parse_duration(delay, "--retry")
     policy = Retry(**options)
     if backoff:
         # `Retry` warns if its delays would reach the default `max_delay_ms`, with advice that does not fit a command
@@ -138,7 +139,7 @@ def retry(text: str) -> Retry:
     return policy
 
 
-def labels(pairs: Sequence[str]) -> dict[str, str]:
+def parse_labels(pairs: Sequence[str]) -> dict[str, str]:
     """Parse the ``NAME=VALUE`` pairs of ``--label``. A name may be repeated only with the same value."""
     split_pairs = [pair.partition("=") for pair in pairs]
     value_by_name: dict[str, str] = {}
@@ -150,24 +151,24 @@ def labels(pairs: Sequence[str]) -> dict[str, str]:
     return value_by_name
 
 
-def readers_mark() -> Mark:
+def locale_decimal_mark() -> DecimalMark:
     """Return the decimal mark of the terminal's locale, or None if the locale does not determine it."""
     return decimal_mark(os.environ.get("LC_ALL") or os.environ.get("LC_NUMERIC") or os.environ.get("LANG", ""))
 
 
-def typed_value(text: str, schema: Any, subject: str, root: Any = None) -> Any:
-    """Parse what a person typed at a prompt. This is like `value_for`, but tries the locale's notation before JSON.
+def parse_prompted_value(text: str, schema: Any, subject: str, root: Any = None) -> Any:
+    """Parse what a person typed at a prompt. This is like `parse_value`, but tries the locale's notation before JSON.
 
     For example, ``1.250`` is valid JSON, but means 1250 to a German user.
 
     Raises:
         AmbiguousError: a number or date has two meanings in the terminal's locale.
     """
-    value = _in_local_notation(text, plain_schema(schema, root), readers_mark())
-    return value_for(text, schema, subject, root) if value is None else value
+    value = _in_local_notation(text, plain_schema(schema, root), locale_decimal_mark())
+    return parse_value(text, schema, subject, root) if value is None else value
 
 
-def _in_local_notation(text: str, schema: Mapping[str, Any], mark: Mark) -> Any:
+def _in_local_notation(text: str, schema: Mapping[str, Any], mark: DecimalMark) -> Any:
     """Parse a number, date, time or duration in everyday notation into its JSON value.
 
     Return None if the schema expects none of these types, or the text is not such a value.
@@ -177,16 +178,16 @@ def _in_local_notation(text: str, schema: Mapping[str, Any], mark: Mark) -> Any:
     """
     try:
         if any(isinstance(variant, Mapping) and DECIMAL in variant for variant in schema.get("anyOf", ())):
-            return read_number(text, mark)  # A `Decimal` stays a string, which preserves its digits.
+            return parse_number(text, mark)  # A `Decimal` stays a string, which preserves its digits.
         match schema.get("type"), schema.get("format"):
             case "integer" | "number" as json_type, _:
-                return parse(read_number(text, mark, whole=json_type == "integer"), "number")
+                return parse(parse_number(text, mark, whole=json_type == "integer"), "number")
             case "string", "date":
-                return read_date(text, mark)
+                return parse_date(text, mark)
             case "string", "time":
-                return read_time(text)
+                return parse_time(text)
             case "string", "date-time":
-                return compact_date(text) or read_moment(text, mark)
+                return compact_date(text) or parse_datetime(text, mark)
             case "string", "duration":
                 return iso_duration(text)
             case _:
@@ -197,7 +198,7 @@ def _in_local_notation(text: str, schema: Mapping[str, Any], mark: Mark) -> Any:
         return None  # Validation rejects the value later, with an error that names the field.
 
 
-def value_for(text: str, schema: Any, subject: str, root: Any = None) -> Any:
+def parse_value(text: str, schema: Any, subject: str, root: Any = None) -> Any:
     """Convert a command-line text to the JSON value that a schema expects. The result is not validated.
 
     The first rule that applies wins:
@@ -218,7 +219,7 @@ def value_for(text: str, schema: Any, subject: str, root: Any = None) -> Any:
     is_json_number = bool(_JSON_NUMBER.fullmatch(text.strip()))
     # ISO 8601 and JSON numbers need no conversion, unless the number may stand for a string, such as a `Decimal` or a
     # date like 20301231.
-    if not _ISO.match(text) and not (is_json_number and "anyOf" not in plain and plain.get("type") != "string"):
+    if not _ISO_START.match(text) and not (is_json_number and "anyOf" not in plain and plain.get("type") != "string"):
         try:
             if (value := _in_local_notation(text, plain, "." if is_json_number else None)) is not None:
                 return value
@@ -237,7 +238,7 @@ def value_for(text: str, schema: Any, subject: str, root: Any = None) -> Any:
         return text
 
 
-def input_of(words: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any]:
+def parse_input(words: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any]:
     """Return a workflow's arguments by name, from the words after the target. `schema` describes its parameters.
 
     The words are ``key=value`` pairs and at most one other word, which is the main parameter's value or a JSON object
@@ -249,23 +250,23 @@ def input_of(words: Sequence[str], schema: dict[str, Any], subject: str) -> dict
     unnamed_words = [word for word in words if not _is_pair(word)]
     if len(unnamed_words) > 1:
         raise CommandError(f"{subject}: use one JSON value, key=value pairs or @FILE", "input")
-    schema_by_parameter, main_name = schema["properties"], only_name(schema)
-    if not unnamed_words and (sole_argument := _bare_pairs(pairs, schema, subject)) is not None:
+    schema_by_parameter, main_name = schema["properties"], bare_parameter_name(schema)
+    if not unnamed_words and (sole_argument := _sole_argument_from_pairs(pairs, schema, subject)) is not None:
         return {str(main_name): sole_argument}
-    main_fields = _free_fields(schema, main_name)
+    main_fields = _unambiguous_main_fields(schema, main_name)
     for word in pairs:
         name = word.partition("=")[0]
         if name not in schema_by_parameter and name not in main_fields:
-            raise CommandError(f"{subject}: unknown argument {name!r}; use {wanted(schema)}", "input")
-    arguments = _value_of(unnamed_words[0], main_name, schema, subject) if unnamed_words else {}
-    main_field_values = _pairs(
+            raise CommandError(f"{subject}: unknown argument {name!r}; use {arguments_usage(schema)}", "input")
+    arguments = _arguments_from_word(unnamed_words[0], main_name, schema, subject) if unnamed_words else {}
+    main_field_values = _parse_pairs(
         [word for word in pairs if word.partition("=")[0] in main_fields], main_fields, schema, subject
     )
     if main_name is not None and main_field_values:
         arguments[main_name] = {**arguments.get(main_name, {}), **main_field_values}
     return {
         **arguments,
-        **_pairs(
+        **_parse_pairs(
             [word for word in pairs if word.partition("=")[0] in schema_by_parameter],
             schema_by_parameter,
             schema,
@@ -274,13 +275,17 @@ def input_of(words: Sequence[str], schema: dict[str, Any], subject: str) -> dict
     }
 
 
-def _bare_pairs(pairs: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any] | None:
+def _sole_argument_from_pairs(pairs: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any] | None:
     """Return the argument of a workflow with a single parameter, built from pairs that name the argument's fields.
 
     Return None if the pairs are not such fields. A pair with the parameter's own name is ambiguous: ``order={...}``
     passes the whole argument, but ``order=5`` sets a field if the type declares a field ``order``.
     """
-    main_name, declared_fields, extra_field_schema = only_name(schema), bare_fields(schema), other_bare_fields(schema)
+    main_name, declared_fields, extra_field_schema = (
+        bare_parameter_name(schema),
+        bare_fields(schema),
+        other_bare_fields(schema),
+    )
     text_by_name = {name: text for name, _, text in (word.partition("=") for word in pairs)}
     schema_by_name = {name: declared_fields.get(name, extra_field_schema) for name in text_by_name}
     # A schema of None means that the parameter's type does not accept that field.
@@ -294,10 +299,10 @@ def _bare_pairs(pairs: Sequence[str], schema: dict[str, Any], subject: str) -> d
             return None
         if declared_fields and main_name not in declared_fields:
             return None
-    return _pairs(pairs, schema_by_name, schema, subject)
+    return _parse_pairs(pairs, schema_by_name, schema, subject)
 
 
-def _free_fields(schema: dict[str, Any], main_name: str | None) -> dict[str, Any]:
+def _unambiguous_main_fields(schema: dict[str, Any], main_name: str | None) -> dict[str, Any]:
     """Return the schemas, by name, of the main parameter's fields that cannot be confused with parameters.
 
     The result is empty if a field has the main parameter's own name.
@@ -310,16 +315,16 @@ def _free_fields(schema: dict[str, Any], main_name: str | None) -> dict[str, Any
     )
 
 
-def wanted(schema: dict[str, Any]) -> str:
+def arguments_usage(schema: dict[str, Any]) -> str:
     """Return the usage text for a workflow's arguments, with optional ones in brackets: ``city=... [days=...]``."""
-    names, required, main_name = [*schema["properties"]], [*schema.get("required", ())], only_name(schema)
-    if fields := _free_fields(schema, main_name):
+    names, required, main_name = [*schema["properties"]], [*schema.get("required", ())], bare_parameter_name(schema)
+    if fields := _unambiguous_main_fields(schema, main_name):
         names = [*fields, *(name for name in names if name != main_name)]
         required += plain_schema(schema["properties"][main_name], schema).get("required", ())
     return " ".join(f"{name}=..." if name in required else f"[{name}=...]" for name in names)
 
 
-def _value_of(word: str, main_name: str | None, schema: dict[str, Any], subject: str) -> dict[str, Any]:
+def _arguments_from_word(word: str, main_name: str | None, schema: dict[str, Any], subject: str) -> dict[str, Any]:
     """Return the arguments from a word that is not a pair: a JSON object, or the main parameter's value.
 
     The word may be ``@FILE`` or ``-``. The name of an existing ``.json`` file works without the ``@``, unless the main
@@ -330,13 +335,13 @@ def _value_of(word: str, main_name: str | None, schema: dict[str, Any], subject:
     if is_json_file(word) and not wants_text and not word.startswith("@") and os.path.isfile(word):
         word = "@" + word
     text, is_from_json_file = text_of(word), word.startswith("@") and is_json_file(word)
-    if text.lstrip()[:1] == "{" and (not wants_text or _names_any(text, schema["properties"])):
-        return dict(named(parse(text, subject), schema))
+    if text.lstrip()[:1] == "{" and (not wants_text or _has_any_key(text, schema["properties"])):
+        return dict(as_named_fields(parse(text, subject), schema))
     if wants_text and is_from_json_file:
         return {str(main_name): _text_in_json_file(word, text, str(main_name), subject)}
     if main_name is None:
-        raise CommandError(f"{subject}: use key=value pairs or a JSON object: {wanted(schema)}", "input")
-    return {main_name: value_for(text, main_schema, subject, schema)}
+        raise CommandError(f"{subject}: use key=value pairs or a JSON object: {arguments_usage(schema)}", "input")
+    return {main_name: parse_value(text, main_schema, subject, schema)}
 
 
 def _text_in_json_file(word: str, text: str, name: str, subject: str) -> str:
@@ -349,14 +354,14 @@ def _text_in_json_file(word: str, text: str, name: str, subject: str) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, dict) and len(value) == 1 and isinstance(next(iter(value.values())), str):
-        for key in get_close_matches(name, value, cutoff=_MISSPELT):
+        for key in get_close_matches(name, value, cutoff=_MISSPELLING_CUTOFF):
             advice = f"to pass the file as text, use {name}={word}"
             raise CommandError(f"{subject}: {word[1:]} has {key!r}, not {name!r}; correct it, or, {advice}", "input")
     say(f"{word[1:]} has no field {name!r}, so its whole text is that argument")
     return text
 
 
-def _names_any(text: str, names: Mapping[str, Any]) -> bool:
+def _has_any_key(text: str, names: Mapping[str, Any]) -> bool:
     """Return whether a text is a JSON object with one of `names` as a key, ignoring case.
 
     If the JSON is invalid, its first key decides, even in single or curly quotes. The user then gets a syntax error
@@ -374,14 +379,14 @@ def _is_pair(word: str) -> bool:
     return bool(equals_sign) and bool(re.fullmatch(r"[A-Za-z_][\w.-]*", name))
 
 
-def _pairs(words: Sequence[str], schema_by_name: Mapping[str, Any], root: Any, subject: str) -> dict[str, Any]:
+def _parse_pairs(words: Sequence[str], schema_by_name: Mapping[str, Any], root: Any, subject: str) -> dict[str, Any]:
     """Parse ``key=value`` words into a dict, each by the schema for its key. A value may be ``@FILE``."""
     value_by_name: dict[str, Any] = {}
     for word in words:
         name, _, text = word.partition("=")
         if name in value_by_name:
             raise CommandError(f"{subject}: {name!r} is given twice", "input")
-        value_by_name[name] = value_for(
+        value_by_name[name] = parse_value(
             text_of(text) if text.startswith("@") else text, schema_by_name[name], f"{subject}, {name}", root
         )
     return value_by_name

@@ -104,7 +104,7 @@ def _try_import(name: str) -> Exception | None:
         }
         project_prefix = f"{name.partition('.')[0]}."
         # Of the modules that were imported successfully on the way, consider only the project's own, and no libraries.
-        _discard_users(
+        _discard_dependents(
             discarded,
             {
                 new_module
@@ -119,7 +119,7 @@ def _try_import(name: str) -> Exception | None:
     return None
 
 
-def _discard_users(discarded: dict[str, dict[str, Any]], candidates: set[str]) -> None:
+def _discard_dependents(discarded: dict[str, dict[str, Any]], candidates: set[str]) -> None:
     """Also discard each module in `candidates` that depends on a discarded module, and add it to `discarded`.
 
     A module depends on another if it is a submodule of it, or holds one of its objects, such as a class that the next
@@ -132,7 +132,7 @@ def _discard_users(discarded: dict[str, dict[str, Any]], candidates: set[str]) -
             sys.modules.pop(name, None)
             getattr(sys.modules.get(package), "__dict__", {}).pop(short_name, None)
             # Start over, because modules that were already checked may depend on this one.
-            _discard_users(discarded, candidates)
+            _discard_dependents(discarded, candidates)
             return
 
 

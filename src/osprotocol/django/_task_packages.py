@@ -11,14 +11,14 @@ from importlib import import_module
 from typing import Any
 
 
-def imported() -> list[Any]:
+def imported_packages() -> list[Any]:
     """Return the task packages that this process has imported."""
     return [import_module(name) for name in ("django.tasks", "django_tasks") if name in sys.modules]
 
 
 def package_of_task(task: object) -> Any:
     """Return the package whose `Task` class the object is an instance of, or None if the object is not a task."""
-    return next((package for package in imported() if issubclass(type(task), package.base.Task)), None)
+    return next((package for package in imported_packages() if issubclass(type(task), package.base.Task)), None)
 
 
 def signals_of(task: object) -> Any:

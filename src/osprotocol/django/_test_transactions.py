@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from django.db import connections
 
 from osprotocol._runtime.django_connections import open_blocks
-from osprotocol.django.transactions import AfterCommit, _is_committed_by_hand, _is_in_test, _register
+from osprotocol.django.transactions import AfterCommit, _is_in_test, _needs_manual_commit, _register_on_commit
 from osprotocol.errors import InvalidOptionError
 
 if TYPE_CHECKING:
@@ -45,12 +45,12 @@ class AtomicTransaction(AfterCommit):
         self._connection = connections[connection.alias]
         self.identity: object = self._connection
         self.input_by_id = {}
-        if _is_committed_by_hand(self._connection):
+        if _needs_manual_commit(self._connection):
             problem = "has autocommit off, so the test client cannot tell whether it commits; use atomic() instead"
             raise InvalidOptionError("RunOptions.connection", problem)
         self._is_committed = not open_blocks(self._connection)
         if not self._is_committed:
-            _register(self._connection, self)
+            _register_on_commit(self._connection, self)
 
     def __call__(self) -> None:
         """Record that the transaction has committed."""

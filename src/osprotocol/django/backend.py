@@ -4,7 +4,7 @@ When Django's ``@task`` creates a task, `Backend.validate_task` defines a workfl
 run of that workflow, and `Backend.get_result` turns the run into Django's `TaskResult` (see `task_results.py`).
 
 The declared task is the object that the decorator made. ``task.using(...)`` returns a copy with another queue, priority
-or backend. A run stores such differences in labels, from which `_task_of` rebuilds the copy.
+or backend. A run stores such differences in labels, from which `_enqueued_task` rebuilds the copy.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode
 from osprotocol.context import current_step
 from osprotocol.django import task_results, tasks_api
-from osprotocol.django._task_packages import imported, package_of_task, signals_of
+from osprotocol.django._task_packages import imported_packages, package_of_task, signals_of
 from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.task import task as define_task
@@ -44,7 +44,7 @@ _QUEUE_LABEL = "task-queue"
 _PRIORITY_LABEL = "task-priority"
 _HEAD_START_PER_PRIORITY_MS = 3_600_000
 """Each point of priority moves a run one hour ahead in its queue."""
-_SETTINGS = ("BACKEND", "QUEUES", "OPTIONS")
+_ALLOWED_SETTINGS = ("BACKEND", "QUEUES", "OPTIONS")
 """The keys that the backend's entry in ``TASKS`` may have. ``OPTIONS`` must be empty."""
 
 _task_by_workflow: dict[str, Any] = {}
@@ -69,7 +69,7 @@ class Backend(tasks_api.BaseTaskBackend):
         setting_path = f"TASKS[{alias!r}]"
         if not apps.is_installed("osprotocol.django"):
             raise ImproperlyConfigured(f"{setting_path} needs 'osprotocol.django' in INSTALLED_APPS")
-        if unknown := [*(name for name in params if name not in _SETTINGS), *params.get("OPTIONS", ())]:
+        if unknown := [*(name for name in params if name not in _ALLOWED_SETTINGS), *params.get("OPTIONS", ())]:
             raise ImproperlyConfigured(f"{setting_path} has no option {unknown[0]!r}; it takes only BACKEND and QUEUES")
         if isinstance(params.get("QUEUES"), str):
             raise ImproperlyConfigured(f"{setting_path}['QUEUES'] must be a list of names")
@@ -84,7 +84,9 @@ class Backend(tasks_api.BaseTaskBackend):
     @cached_property
     def _package(self) -> Any:
         """The package that has loaded this backend: `django.tasks` or its backport `django_tasks`."""
-        loaders = (package for package in imported() if self in package.task_backends.all(initialized_only=True))
+        loaders = (
+            package for package in imported_packages() if self in package.task_backends.all(initialized_only=True)
+        )
         return next(loaders, sys.modules[tasks_api.base.__package__])
 
     @cached_property
@@ -112,7 +114,7 @@ class Backend(tasks_api.BaseTaskBackend):
         return name
 
     def _workflow_of(self, task: Any) -> Workflow[..., Any]:
-        return find_workflow(self.define(_declared(task)))
+        return find_workflow(self.define(_declared_task(task)))
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
         """Start the task's run. In ``atomic()``, it starts with the commit."""
@@ -136,7 +138,7 @@ class Backend(tasks_api.BaseTaskBackend):
         result = task_results.new_result(task, run.id, args, kwargs, timezone.now())
         # The run may not be visible before the commit. Keep the result with each open transaction, for `get_result`.
         for connection in filter(open_blocks, connections.all(initialized_only=True)):
-            connection.on_commit(_Uncommitted(result))
+            connection.on_commit(_UncommittedResult(result))
         signals_of(task).task_enqueued.send(type(self), task_result=result)
         return result
 
@@ -153,7 +155,7 @@ class Backend(tasks_api.BaseTaskBackend):
             # The task may have been enqueued in a transaction of this thread that has not committed yet.
             for connection in connections.all(initialized_only=True):
                 for _, callback, _ in connection.run_on_commit:
-                    if isinstance(callback, _Uncommitted) and callback.result.id == result_id:
+                    if isinstance(callback, _UncommittedResult) and callback.result.id == result_id:
                         return replace(callback.result)
             raise not_found_error(result_id) from None
         snapshot = run.snapshot
@@ -169,7 +171,7 @@ class Backend(tasks_api.BaseTaskBackend):
                 break
         run_input = events[0].data["input"] if events[0].large is None else run.read_value(events[0].large)
         value = run.result() if snapshot.status is RunStatus.COMPLETED else None
-        task = _task_of(snapshot.workflow, snapshot.labels)
+        task = _enqueued_task(snapshot.workflow, snapshot.labels)
         return task_results.stored_result(task, snapshot, events, run_input, value)
 
 
@@ -178,7 +180,7 @@ def _as_json(value: Any) -> Any:
     return json.loads(json.dumps(tasks_api.normalize_json(value), allow_nan=False))
 
 
-class _Uncommitted:
+class _UncommittedResult:
     """An ``on_commit`` callback that does nothing but hold the result of a task enqueued in that transaction.
 
     Django drops the callback at the commit or at a rollback, so `Backend.get_result` finds the result for exactly as
@@ -192,7 +194,7 @@ class _Uncommitted:
         pass
 
 
-def _declared(task: Any) -> Any:
+def _declared_task(task: Any) -> Any:
     """Return a task as its decorator made it, before any ``using()``."""
     module_member: Any = getattr(sys.modules.get(task.func.__module__), task.func.__name__, None)
     if package_of_task(module_member) and module_member.func is task.func:
@@ -202,7 +204,7 @@ def _declared(task: Any) -> Any:
     return next((defined_task for defined_task in _task_by_workflow.values() if defined_task.func is task.func), task)
 
 
-def _task_of(workflow: str, labels: dict[str, str]) -> Any:
+def _enqueued_task(workflow: str, labels: dict[str, str]) -> Any:
     """Return the task as it was enqueued: the declared task, with the queue, backend and priority in a run's labels."""
     declared = _task_by_workflow[workflow]
     backend = labels.get(_BACKEND_LABEL, declared.backend)
@@ -258,7 +260,7 @@ class _TaskAttempt:
     def __init__(self, args: list[Any], kwargs: dict[str, Any]) -> None:
         claim = cast(RunningStep, current_step()).run
         state, self._clock = claim.state, claim.owner.clock
-        task = _task_of(state.workflow, RunLabels(decode(state.labels)).user)
+        task = _enqueued_task(state.workflow, RunLabels(decode(state.labels)).user)
         self._sender = type(task.get_backend())
         # This is the first claim of the run, so there are no earlier attempts to read from the database.
         if state.epoch == 1:
@@ -296,4 +298,4 @@ def define_imported_tasks() -> None:
     for backend in (tasks_api.backends[alias] for alias in tasks_api.backends):
         for member in members if isinstance(backend, Backend) else ():
             if package_of_task(member):
-                backend.define(_declared(member))
+                backend.define(_declared_task(member))

@@ -32,11 +32,11 @@ def _redirect(real_url: str | None, target: Target) -> Target:
     test_state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
     # Django's `setup_test_environment`, which every test runner calls, sets this attribute.
     is_in_test = hasattr(test_state, "saved_data")
-    return _temporary() if is_in_test and os.environ.get("OSP_URL") == real_url else target
+    return _temporary_target() if is_in_test and os.environ.get("OSP_URL") == real_url else target
 
 
 @cache
-def _temporary() -> Target:
+def _temporary_target() -> Target:
     """Return a temporary SQLite database, which is the same for all calls and is deleted at exit."""
     folder, creator_pid = tempfile.mkdtemp(prefix="osprotocol-test-"), os.getpid()
 

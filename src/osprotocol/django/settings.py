@@ -23,18 +23,18 @@ from osprotocol.errors import OSProtocolError
 
 CHECK_TAG: Final = "osprotocol"
 """The tag of the system checks that every command of ``manage.py osp`` runs."""
-_VARIABLES = ("OSP_URL", "OSP_TOKEN")
+_ENVIRONMENT_SETTINGS = ("OSP_URL", "OSP_TOKEN")
 """Settings that replace the environment variable of the same name."""
-_NAMES = (*_VARIABLES, "OSP_THREADS")
+_SETTING_NAMES = (*_ENVIRONMENT_SETTINGS, "OSP_THREADS")
 """All settings of the app."""
 
-_replaced: dict[str, str | None] = {}
+_original_by_variable: dict[str, str | None] = {}
 """The original value of each environment variable that a setting has replaced, or None if it was unset."""
 
 
 def apply_settings() -> None:
     """Copy the settings into the environment, where every client, command and child process looks for them."""
-    for name in _VARIABLES:
+    for name in _ENVIRONMENT_SETTINGS:
         apply_setting(name)
 
 
@@ -43,16 +43,16 @@ def apply_setting(setting: str, **_: Any) -> None:
 
     This also receives Django's signal ``setting_changed``, so that ``override_settings`` works in tests.
     """
-    if setting not in _VARIABLES:
+    if setting not in _ENVIRONMENT_SETTINGS:
         return
     value = getattr(settings, setting, None)
     # `is_url` checks only the type, so it accepts a token too. `check_settings` reports values of other types.
     if value and is_url(value):
-        _replaced.setdefault(setting, os.environ.get(setting))
+        _original_by_variable.setdefault(setting, os.environ.get(setting))
         os.environ[setting] = text_of(value)
-    elif setting in _replaced:
+    elif setting in _original_by_variable:
         os.environ.pop(setting, None)
-        if (original := _replaced.pop(setting)) is not None:
+        if (original := _original_by_variable.pop(setting)) is not None:
             os.environ[setting] = original
 
 
@@ -92,15 +92,15 @@ def _unknown_names() -> Iterator[str]:
     for name in dir(settings):
         # Also catch transposed letters, as in OPS_URL.
         is_swapped = sorted(name) == sorted("OSP_URL") and not hasattr(settings, "OSP_URL")
-        if name not in _NAMES and (is_swapped or name == "OSP" or name.startswith(("OSP_", "OSPROTOCOL"))):
-            close = difflib.get_close_matches(name.replace("OSPROTOCOL", "OSP"), _NAMES, 1, 0.75)
-            advice = f"did you mean {close[0]}?" if close else f"it has {', '.join(_NAMES)}"
+        if name not in _SETTING_NAMES and (is_swapped or name == "OSP" or name.startswith(("OSP_", "OSPROTOCOL"))):
+            close = difflib.get_close_matches(name.replace("OSPROTOCOL", "OSP"), _SETTING_NAMES, 1, 0.75)
+            advice = f"did you mean {close[0]}?" if close else f"it has {', '.join(_SETTING_NAMES)}"
             yield f"osprotocol has no setting {name}; {advice}"
 
 
 def _address_problems() -> Iterator[str]:
     """Yield an error message if ``OSP_URL`` or ``OSP_TOKEN`` is invalid, or the URL is one of Django's SQLite files."""
-    url, token = (getattr(settings, name, None) for name in _VARIABLES)
+    url, token = (getattr(settings, name, None) for name in _ENVIRONMENT_SETTINGS)
     if url is not None and not is_url(url):
         yield f"OSP_URL must be a URL or a path, not {type(url).__name__}"
     elif not isinstance(token, str | None):

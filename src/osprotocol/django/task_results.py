@@ -53,7 +53,7 @@ def new_result(task: Any, id: str, args: Sequence[Any], kwargs: dict[str, Any], 
         task=task,
         id=id,
         status=package.TaskResultStatus.READY,
-        enqueued_at=_as_django(enqueued_at),
+        enqueued_at=_to_django_time(enqueued_at),
         started_at=None,
         last_attempted_at=None,
         finished_at=None,
@@ -85,20 +85,20 @@ def stored_result(task: Any, snapshot: RunSnapshot, events: Sequence[Event], giv
         _mark_failed(result, _stored_error(snapshot, events), snapshot.ended_at)
     elif snapshot.worker is None:
         # No worker has the run: it has not begun, it is paused, or its worker has stopped.
-        _set(result, status=Status.READY)
+        _update_result(result, status=Status.READY)
     return result
 
 
 def mark_started(result: Any, worker: str, at: datetime) -> None:
     """Record in a result that a worker has begun an attempt."""
     result.worker_ids.append(worker)
-    moment = _as_django(at)
-    _set(result, status=Status.RUNNING, started_at=result.started_at or moment, last_attempted_at=moment)
+    moment = _to_django_time(at)
+    _update_result(result, status=Status.RUNNING, started_at=result.started_at or moment, last_attempted_at=moment)
 
 
 def mark_successful(result: Any, value: Any, at: datetime | None) -> None:
     """Mark a result as successful, with the task's return value."""
-    _set(result, status=Status.SUCCESSFUL, _return_value=value, finished_at=_as_django(at))
+    _update_result(result, status=Status.SUCCESSFUL, _return_value=value, finished_at=_to_django_time(at))
 
 
 def mark_raised(result: Any, error: BaseException, at: datetime) -> None:
@@ -108,7 +108,7 @@ def mark_raised(result: Any, error: BaseException, at: datetime) -> None:
 
 
 def _mark_failed(result: Any, error: StoredError, at: datetime | None) -> None:
-    _set(result, status=Status.FAILED, errors=[error], finished_at=_as_django(at))
+    _update_result(result, status=Status.FAILED, errors=[error], finished_at=_to_django_time(at))
 
 
 def _stored_error(snapshot: RunSnapshot, events: Sequence[Event]) -> StoredError:
@@ -124,14 +124,14 @@ def _stored_error(snapshot: RunSnapshot, events: Sequence[Event]) -> StoredError
     return StoredError(exception_class_path=path, traceback=f"{text}\n")
 
 
-def _as_django(moment: datetime | None) -> datetime | None:
+def _to_django_time(moment: datetime | None) -> datetime | None:
     """Return a time in the form of ``timezone.now()``, which is naive local time if ``USE_TZ`` is off."""
     if moment is None or settings.USE_TZ or timezone.is_naive(moment):
         return moment
     return timezone.make_naive(moment, timezone.get_default_timezone())
 
 
-def _set(result: Any, status: str, **values: Any) -> None:
+def _update_result(result: Any, status: str, **values: Any) -> None:
     """Set the status and other fields of a result."""
     # `django.tasks` and its backport each have their own enum. Use the one that the result already has.
     values["status"] = type(result.status)(status)

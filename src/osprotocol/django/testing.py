@@ -46,7 +46,7 @@ class Lender:
                 connections[connection.alias] = connection
                 stack.callback(_restore, connection.alias, previous_by_alias.get(connection.alias))
                 if connection.in_atomic_block:
-                    stack.enter_context(_keeping_transaction(connection))
+                    stack.enter_context(_protecting_transaction(connection))
             yield
 
     @contextmanager
@@ -89,7 +89,7 @@ def _restore(alias: str, previous: Any) -> None:
 
 
 @contextmanager
-def _keeping_transaction(connection: Any) -> Iterator[None]:
+def _protecting_transaction(connection: Any) -> Iterator[None]:
     """Keep the test's transaction usable, even if a step closes the connection or its SQL fails.
 
     The step runs in a savepoint, and `close` does nothing meanwhile.

@@ -30,19 +30,19 @@ from django.utils.connection import ConnectionProxy
 from osprotocol._blocking import routes
 from osprotocol._blocking import starts as all_starts
 from osprotocol._blocking.handles import BlockingExecution
-from osprotocol._blocking.starts import Handles, Starts
+from osprotocol._blocking.starts import Handles, StartBatch
 from osprotocol._client.engine_access import engine_of
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import derived_id, random_uuid
 from osprotocol._runtime.django_connections import open_blocks
-from osprotocol._tracing.error_log import is_interrupt
+from osprotocol._tracing.error_log import is_from_signal_handler
 from osprotocol.client import Client
 from osprotocol.django.isolation import keep_tests_away
 from osprotocol.errors import IdempotencyConflictError, RunNotFoundError
 
 _log = logging.getLogger("osprotocol")
-_can_join: WeakKeyDictionary[Any, dict[tuple[str, ...], bool]] = WeakKeyDictionary()
+_can_join_by_engine: WeakKeyDictionary[Any, dict[tuple[str, ...], bool]] = WeakKeyDictionary()
 """Caches whether runs can be stored on a Django connection, by engine and then by the connection's settings."""
 _joined_aliases: list[str] = []
 """The aliases of the databases on whose connections this process has stored runs with idempotency keys."""
@@ -67,7 +67,7 @@ def _is_in_sqlite_transaction() -> bool:
     )
 
 
-def _store(starts: Starts) -> Handles:
+def _store(starts: StartBatch) -> Handles:
     """Store the runs of one call as a joined, deferred or immediate start, and return their handles."""
     # `in_atomic` has the connections whose commit a deferred start must wait for, and `candidates` those on which the
     # runs might be written. A start can join only if there is exactly one candidate.
@@ -83,7 +83,7 @@ def _store(starts: Starts) -> Handles:
             candidates = [
                 connection
                 for connection in map(connections.__getitem__, _joined_aliases[:1])
-                if _commits_at_once(connection)
+                if _is_autocommit(connection)
             ]
     elif isinstance(requested, ConnectionProxy | BaseDatabaseWrapper):
         chosen = connections[requested.alias] if isinstance(requested, ConnectionProxy) else requested
@@ -92,15 +92,15 @@ def _store(starts: Starts) -> Handles:
     else:
         # The connection is not Django's, but that of psycopg or SQLAlchemy, for example. The engine handles it.
         return starts.store()
-    if len(candidates) == 1 and _joins(starts, candidates[0]):
-        return _store_within(starts, candidates[0])
-    return _store_after(starts, in_atomic) if in_atomic else starts.store()
+    if len(candidates) == 1 and _can_join_transaction(starts, candidates[0]):
+        return _store_in_transaction(starts, candidates[0])
+    return _store_after_commit(starts, in_atomic) if in_atomic else starts.store()
 
 
 # -------------------------------------------------------------------------------- in the transaction
 
 
-def _joins(starts: Starts, connection: Any) -> bool:
+def _can_join_transaction(starts: StartBatch, connection: Any) -> bool:
     """Return whether the runs can be written on a Django connection, with the same effect as an ordinary start."""
     limit = starts.options.limit or starts.runs[0].workflow.options.limit
     if (
@@ -114,7 +114,7 @@ def _joins(starts: Starts, connection: Any) -> bool:
     settings_key = tuple(
         str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME", "USER", "OPTIONS")
     )
-    is_manual = _is_committed_by_hand(connection)
+    is_manual = _needs_manual_commit(connection)
 
     async def ask(client: Client) -> bool:
         engine: Any = engine_of(client)
@@ -126,7 +126,7 @@ def _joins(starts: Starts, connection: Any) -> bool:
             return is_manual and engine.store.pending_starts is not None
         from osprotocol._postgres.caller.transaction import can_store_on
 
-        can_join_by_settings = _can_join.setdefault(engine, {})
+        can_join_by_settings = _can_join_by_engine.setdefault(engine, {})
         if settings_key not in can_join_by_settings:
             can_join_by_settings[settings_key] = await can_store_on(
                 connection, engine.store.address.schema, engine.readers
@@ -136,31 +136,31 @@ def _joins(starts: Starts, connection: Any) -> bool:
     return starts.route.call(ask)
 
 
-def _is_committed_by_hand(connection: Any) -> bool:
+def _needs_manual_commit(connection: Any) -> bool:
     """Return whether the application must call ``commit()`` itself, because autocommit is off outside ``atomic()``.
 
     The end of an ``atomic()`` block then commits nothing, and calls no ``on_commit`` callbacks.
     """
     # Inside a block, autocommit is always off, and `commit_on_exit` says whether it was on before the block.
-    return not (connection.commit_on_exit if connection.in_atomic_block else _commits_at_once(connection))
+    return not (connection.commit_on_exit if connection.in_atomic_block else _is_autocommit(connection))
 
 
-def _commits_at_once(connection: Any) -> bool:
+def _is_autocommit(connection: Any) -> bool:
     """Return whether a connection is in autocommit mode. Unlike Django's `get_autocommit`, this does not connect."""
     return bool(connection.settings_dict["AUTOCOMMIT"] if connection.connection is None else connection.autocommit)
 
 
-def _store_within(starts: Starts, connection: Any) -> Handles:
+def _store_in_transaction(starts: StartBatch, connection: Any) -> Handles:
     """Write the runs on a Django connection, as part of its current transaction."""
     if starts.options.idempotency_key is not None and connection.alias not in _joined_aliases:
         _joined_aliases.append(connection.alias)
     joined = starts.with_options(connection=connection)
     # The runs of `start_many` are written one by one, so a block makes sure that all or none are stored.
     with transaction.atomic(connection.alias) if starts.is_many else nullcontext():
-        return [handle for single in _singly(joined) for handle in single.store()]
+        return [handle for single in _split_starts(joined) for handle in single.store()]
 
 
-def _singly(starts: Starts) -> list[Starts]:
+def _split_starts(starts: StartBatch) -> list[StartBatch]:
     """Split the starts of `start_many` into single starts, with the idempotency keys ``KEY/0``, ``KEY/1`` and so on."""
     if not starts.is_many:
         return [starts]
@@ -176,7 +176,7 @@ def _singly(starts: Starts) -> list[Starts]:
 # ---------------------------------------------------------------------------------- after the commit
 
 
-def _store_after(starts: Starts, in_atomic: list[Any]) -> Handles:
+def _store_after_commit(starts: StartBatch, in_atomic: list[Any]) -> Handles:
     """Return handles at once, and store the runs when all connections in `in_atomic` have committed.
 
     The handles need their ids before the runs exist. An idempotency key determines the id of its run on every engine
@@ -196,25 +196,25 @@ def _store_after(starts: Starts, in_atomic: list[Any]) -> Handles:
     key = given_key or starts.route.call(lambda client: _new_key(engine_of(client)))
     keys = [f"{key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [key]
     ids = [derived_id(workflow.name, run_key) for run_key in keys]
-    if starts.route.call(lambda client: _check(client, starts, None if given_key is None else ids)):
+    if starts.route.call(lambda client: _validate_start(client, starts, None if given_key is None else ids)):
         # All runs exist already, so this starts nothing. It raises at once if their input differs.
         return starts.store()
     input_by_id = {run_id: run._data for run_id, run in zip(ids, starts.runs, strict=True)}
     if given_key is not None:
-        _check_waiting(in_atomic[0], workflow, keys, input_by_id)
+        _check_deferred_keys(in_atomic[0], workflow, keys, input_by_id)
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
-    waiting = _Waiting(
+    waiting = _DeferredStarts(
         starts.with_options(idempotency_key=key),
         handles,
         {open_connection.alias for open_connection in in_atomic},
         input_by_id,
     )
     for connection in in_atomic:
-        _register(connection, AfterCommit(waiting, connection.alias))
+        _register_on_commit(connection, AfterCommit(waiting, connection.alias))
     return handles
 
 
-def _register(connection: Any, callback: AfterCommit) -> None:
+def _register_on_commit(connection: Any, callback: AfterCommit) -> None:
     """Register a callback like ``on_commit``, but so that it runs exactly if the transaction's rows are committed.
 
     There are two differences. The callback goes ahead of the application's own callbacks, because Django skips the
@@ -272,7 +272,7 @@ class _EarlierSavepoints:
         return is_earlier or savepoint in self._of_blocks
 
 
-def _check_waiting(connection: Any, workflow: Any, keys: list[str], input_by_id: dict[str, bytes]) -> None:
+def _check_deferred_keys(connection: Any, workflow: Any, keys: list[str], input_by_id: dict[str, bytes]) -> None:
     """Raise `IdempotencyConflictError` if a deferred start of this transaction has the same key but another input."""
     for _, callback, _ in connection.run_on_commit:
         if isinstance(callback, AfterCommit) and not callback.input_by_id.keys().isdisjoint(input_by_id):
@@ -289,7 +289,7 @@ async def _new_key(engine: Any) -> str:
     return f"commit-{engine.ids.secret()[:26] if engine.name == 'embedded' else random_uuid()}"
 
 
-async def _check(client: Client, starts: Starts, ids: list[str] | None) -> bool:
+async def _validate_start(client: Client, starts: StartBatch, ids: list[str] | None) -> bool:
     """Validate a deferred start now, raising what it would otherwise raise only after the commit.
 
     Returns whether runs with all of `ids` exist already. `ids` is None if the key is random, and the result is then
@@ -306,7 +306,7 @@ async def _check(client: Client, starts: Starts, ids: list[str] | None) -> bool:
     return ids is not None
 
 
-class _Waiting:
+class _DeferredStarts:
     """The runs of one deferred start, which wait until one or more databases have committed.
 
     Only the `AfterCommit` callbacks refer to this object, so after a rollback Django drops it with them.
@@ -315,27 +315,27 @@ class _Waiting:
         starts: the runs to store, with an idempotency key.
         handles: the handles that the caller already has, which are updated once the runs are stored.
         aliases: the databases that have yet to commit.
-        input_by_id: the encoded input of each run, for `_check_waiting`.
+        input_by_id: the encoded input of each run, for `_check_deferred_keys`.
     """
 
-    def __init__(self, starts: Starts, handles: Handles, aliases: set[str], input_by_id: dict[str, bytes]) -> None:
+    def __init__(self, starts: StartBatch, handles: Handles, aliases: set[str], input_by_id: dict[str, bytes]) -> None:
         self.input_by_id = input_by_id
         self._starts = starts
         self._handles = handles
-        self._aliases = aliases
+        self._uncommitted_aliases = aliases
         self._is_settled = False
         # The caller's context variables say who starts the runs, so keep them for the commit.
-        self._variables = copy_context()
+        self._context = copy_context()
 
     def on_commit(self, alias: str) -> None:
         """Record the commit of a database, and store the runs if it was the last. Only an interrupt is raised."""
-        self._aliases.discard(alias)
-        if self._aliases or self._is_settled:
+        self._uncommitted_aliases.discard(alias)
+        if self._uncommitted_aliases or self._is_settled:
             return
         try:
-            stored = self._variables.run(self._starts.store)
+            stored = self._context.run(self._starts.store)
         except Exception as error:
-            if is_interrupt(error):
+            if is_from_signal_handler(error):
                 raise
             self.fail(error)
         else:
@@ -366,7 +366,7 @@ class AfterCommit:
             where the interrupt is raised at once.
     """
 
-    def __init__(self, waiting: _Waiting, alias: str) -> None:
+    def __init__(self, waiting: _DeferredStarts, alias: str) -> None:
         self.waiting = waiting
         self.input_by_id = waiting.input_by_id
         self.held: _HeldInterrupt | None = None

@@ -30,7 +30,7 @@ def without_request_prefix(message: str, request_id: str) -> str:
     return message.removeprefix(f"request {request_id}: ")
 
 
-def step_failure(step: str, attempts: int, error_type: str, message: str) -> str:
+def format_step_failure(step: str, attempts: int, error_type: str, message: str) -> str:
     """Return the message of a `StepFailedError` without its `RUN_SUFFIX`.
 
     For example: ``step 'pay' failed after 3 attempts: CardError: declined``.
@@ -39,14 +39,14 @@ def step_failure(step: str, attempts: int, error_type: str, message: str) -> str
     return f"step {step!r} failed{tries}: {error_type}: {message}"
 
 
-def step_error_type(message: str) -> str | None:
-    """Return the `error_type` in a message from `step_failure`, such as ``CardError``; None for any other text."""
+def parse_step_error_type(message: str) -> str | None:
+    """Return the `error_type` in a message from `format_step_failure`, such as ``CardError``; None for other text."""
     match = re.match(r"step '[^']*' failed[^:]*: (\w+): ", message)
     return match[1] if match else None
 
 
-def cause_in(message: str) -> str:
-    """Return only the step's exception from a message of `step_failure`, and any other text unchanged.
+def strip_step_prefix(message: str) -> str:
+    """Return only the step's exception from a message of `format_step_failure`, and any other text unchanged.
 
     ``step 'pay' failed: CardError: declined`` becomes ``CardError: declined``. The type ``TerminalError`` is dropped
     too.
@@ -54,13 +54,13 @@ def cause_in(message: str) -> str:
     return re.sub(r"""\Astep (['"]).*?\1 failed(?: after \S+ attempts?)?: (?:TerminalError: )?""", "", message)
 
 
-def child_failure(run_id: str, workflow: str, ending: str) -> str:
+def format_child_failure(run_id: str, workflow: str, ending: str) -> str:
     """Return the message of a `ChildFailedError`. `ending` says how the child ended, such as ``was cancelled``."""
     return f"child run {run_id} of workflow {workflow!r} {ending}"
 
 
 def failed_child_workflows(text: str) -> list[str]:
-    """Return the workflow name in each message of `child_failure` that a text contains, outermost first.
+    """Return the workflow name in each message of `format_child_failure` that a text contains, outermost first.
 
     `_text/status.py` uses the names to hide the text from people who may not see one of those workflows.
     """
@@ -81,7 +81,7 @@ def is_problem_count(message: str) -> bool:
     return re.match(r"has [\d,]+ (or more )?problems in all", str(message)) is not None
 
 
-def problem_list(problems: Iterable[tuple[str, str]]) -> str:
+def format_problems(problems: Iterable[tuple[str, str]]) -> str:
     """Join problems into one line. A `problem_count` goes first, because a long message is truncated at its end."""
     ordered = sorted(problems, key=lambda problem: not is_problem_count(problem[1]))
     return "; ".join(f"{path}: {message}" for path, message in ordered)

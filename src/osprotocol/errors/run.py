@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from osprotocol.errors import _prices, _wording
+from osprotocol.errors import _consequences, _wording
 from osprotocol.errors.root import OSProtocolError
 
 
@@ -96,7 +96,7 @@ class AlreadyRetriedError(RunError):
         "run {run_id} already continues as run {successor}; if that run failed too, retry it instead. "
         "To retry run {run_id} anyway, use retry(again=True) or 'osp retry {run_id} --again'"
     )
-    _addition = f"; {_prices.RETRY_AGAIN}"
+    _addition = f"; {_consequences.RETRY_AGAIN}"
 
     def __init__(self, run_id: str, successor: str) -> None:
         super().__init__(run_id, successor)
@@ -110,7 +110,7 @@ class IdempotencyConflictError(RunError):
     """
 
     code = "idempotency-conflict"
-    _addition = f" ({_prices.ANOTHER_KEY})"
+    _addition = f" ({_consequences.ANOTHER_KEY})"
 
     def __init__(self, run_id: str, workflow: str, key: str, problem: str = "") -> None:
         super().__init__(run_id, workflow, key, problem)
@@ -192,7 +192,7 @@ class StepFailedError(RunError):
         self.step, self.error_type, self.message, self.attempts, self.key = step, error_type, message, attempts, key
 
     def __str__(self) -> str:
-        failure = _wording.step_failure(self.step, self.attempts, self.error_type, self.message)
+        failure = _wording.format_step_failure(self.step, self.attempts, self.error_type, self.message)
         return failure + _wording.RUN_SUFFIX.format(run_id=self.run_id)
 
 
@@ -263,7 +263,7 @@ class ChildFailedError(RunError):
     def __str__(self) -> str:
         cause = f": {self.error_type}: {self.message}" if self.error_type else ""
         ended = "was cancelled" if self.status == "cancelled" else self.status
-        return _wording.child_failure(self.run_id, self.workflow, f"{ended}{cause}")
+        return _wording.format_child_failure(self.run_id, self.workflow, f"{ended}{cause}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -529,4 +529,4 @@ class InvalidAnswerError(RequestError):
         self.problems = problems
 
     def __str__(self) -> str:
-        return f"request {self.request_id}: the answer is not valid: {_wording.problem_list(self.problems)}"
+        return f"request {self.request_id}: the answer is not valid: {_wording.format_problems(self.problems)}"

@@ -6,7 +6,7 @@ of each class's docstring is the title of its HTTP error response.
 
 from __future__ import annotations
 
-from osprotocol.errors import _prices, _wording
+from osprotocol.errors import _consequences, _wording
 from osprotocol.errors.root import OSProtocolError
 
 _UNITS = ("_BYTES", "_CHARACTERS")
@@ -77,7 +77,7 @@ class NoClientError(UsageError):
         super().__init__(reason)
         self.reason = reason
 
-    def _advising(self, advice: str) -> NoClientError:
+    def _with_advice(self, advice: str) -> NoClientError:
         """Replace the advice to connect, for cases where a connection would not help, and return this error."""
         self._verbatim = f"{self.reason}; {advice}"
         return self
@@ -227,7 +227,7 @@ class InvalidValueError(UsageError):
         self.what, self.problems = what, problems
 
     def __str__(self) -> str:
-        return f"{self.what} is not valid: {_wording.problem_list(self.problems)}"
+        return f"{self.what} is not valid: {_wording.format_problems(self.problems)}"
 
 
 class LimitExceededError(UsageError):
@@ -370,7 +370,7 @@ class DuplicateRequestError(UsageError):
     code = "duplicate-request"
     http_status = 409
     _text = "Idempotency-Key {key!r} {problem}; use a new key"
-    _addition = f" ({_prices.ANOTHER_KEY})"
+    _addition = f" ({_consequences.ANOTHER_KEY})"
 
     def __init__(self, key: str, problem: str = "was already used") -> None:
         super().__init__(key, problem)

@@ -4,7 +4,8 @@ Options are constructed by users and also arrive as JSON over HTTP. Pydantic val
 becomes a one-line `InvalidOptionError`. In the functions here, the parameter `option` is the name under which that
 error reports the value, such as ``RunOptions.retry``.
 
-Mind the units: a bare number means milliseconds to `duration_ms`, and seconds to `given_span` and `span_ms`.
+Mind the units: a bare number means milliseconds to `duration_ms`, and seconds to `parse_duration` and
+`parse_duration_ms`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from osprotocol.protocol._camel import to_camel
 if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
-FUNCTION: Final = {"exclude": True}
+NOT_SERIALIZED: Final = {"exclude": True}
 """Field metadata that leaves a field out of the JSON, for values that cannot leave the process, such as functions."""
 DURATION: Final = {"ge": 0, "le": limits.DURATION_MS}
 """Field metadata with the bounds of a duration in milliseconds. Pydantic reads it like the arguments of its `Field`."""
@@ -83,7 +84,7 @@ class Options:
             InvalidOptionError: a key is unknown or missing, or a value is not valid.
         """
         parameters = cls._parameters()
-        arguments = by_python_name(values, parameters, option)
+        arguments = with_snake_case_keys(values, parameters, option)
         for name, parameter in parameters.items():
             if parameter.default is parameter.empty and name not in arguments:
                 raise InvalidOptionError(option, f"needs the key {name!r}")
@@ -115,7 +116,7 @@ class Options:
         return TypeAdapter(cls)
 
 
-def by_python_name(values: Mapping[str, Any], names: Collection[str], option: str) -> dict[str, Any]:
+def with_snake_case_keys(values: Mapping[str, Any], names: Collection[str], option: str) -> dict[str, Any]:
     """Return a dict of options with each key in snake_case. The keys of `values` may also be in camelCase.
 
     `names` are the allowed options, in snake_case.
@@ -129,7 +130,7 @@ def by_python_name(values: Mapping[str, Any], names: Collection[str], option: st
         if key not in name_by_key:
             # Suggest names in the style that the user writes.
             is_camel = not str(key).islower()
-            reject_option(option, str(key), [to_camel(name) if is_camel else name for name in names])
+            raise_unknown_option(option, str(key), [to_camel(name) if is_camel else name for name in names])
         name = name_by_key[key]
         if name in arguments:
             raise InvalidOptionError(option, f"has both {name!r} and {to_camel(name)!r}; remove one")
@@ -137,7 +138,7 @@ def by_python_name(values: Mapping[str, Any], names: Collection[str], option: st
     return arguments
 
 
-def reject_option(owner: str, name: str, known_names: Sequence[str]) -> NoReturn:
+def raise_unknown_option(owner: str, name: str, known_names: Sequence[str]) -> NoReturn:
     """Raise the error for an unknown option of the class or function `owner`, and suggest a similar known name."""
     from difflib import get_close_matches  # Slow to import, and needed only for errors.
 
@@ -155,7 +156,7 @@ def reject_dict(value: object, class_name: str, option: str) -> None:
         option_class = next(
             option_class for option_class in Options.__subclasses__() if option_class.__name__ == class_name
         )
-        value = by_python_name(value, option_class._parameters(), option)
+        value = with_snake_case_keys(value, option_class._parameters(), option)
         text_by_name = {
             name: "..." if callable(argument) or isinstance(argument, dict) else repr(argument)
             for name, argument in value.items()
@@ -164,7 +165,7 @@ def reject_dict(value: object, class_name: str, option: str) -> None:
         raise InvalidOptionError(option, f"cannot be a dict; write {class_name}({arguments:.200})") from None
 
 
-def given_span(
+def parse_duration(
     value: Any, option: str, kinds: str = "a timedelta or a number of seconds", *, least: int = 0
 ) -> timedelta:
     """Convert a timedelta, a number of seconds or a text such as ``"1h 30m"`` to a timedelta.
@@ -191,15 +192,15 @@ def given_span(
     return timedelta(milliseconds=max(2 * min(least, 0) - 1, min(value * 1_000, 2 * limits.DURATION_MS)))
 
 
-def span_ms(value: float | timedelta | None, option: str, *, least: int = 0) -> int | None:
+def parse_duration_ms(value: float | timedelta | None, option: str, *, least: int = 0) -> int | None:
     """Validate a duration in which a number means seconds, and return it in whole milliseconds; None for None.
 
-    It accepts the forms of `given_span`. `least` is the minimum in milliseconds.
+    It accepts the forms of `parse_duration`. `least` is the minimum in milliseconds.
 
     Raises:
         InvalidOptionError: the value is not a duration, is below `least`, or is over DURATION_MS.
     """
-    return None if value is None else duration_ms(given_span(value, option, least=least), option, least=least)
+    return None if value is None else duration_ms(parse_duration(value, option, least=least), option, least=least)
 
 
 def duration_ms(value: int | timedelta | None, option: str, *, least: int = 0) -> int | None:

@@ -2,8 +2,8 @@
 
 A value over 64 KiB is stored separately, and a model that is built from a stored record has only a short *preview* of
 it, and a reference in `large`. Up to `MAX_INLINE_BYTES` (1 MiB), the API returns the whole value all the same. Callers
-such as `_engine/views/snapshots.py` ask `whole_bytes` whether to load it, and then call `with_value`, or `with_damage`
-if it is unreadable.
+such as `_engine/views/snapshots.py` ask `bytes_to_inline` whether to load it, and then call `with_value`, or
+`with_damage` if it is unreadable.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ VALUE_FIELDS = ("input", "result", "value")
 """The keys under which an event's data, or the result of a request's step record, has a user's value."""
 
 
-def whole_bytes(holder: Holder) -> int:
+def bytes_to_inline(holder: Holder) -> int:
     """Return the size of the large value to load into the model; 0 if there is none, or if it is over 1 MiB."""
     return holder.large.size if holder.large is not None and holder.large.size <= MAX_INLINE_BYTES else 0
 
@@ -33,15 +33,15 @@ def with_value(holder: Holder, value: Any) -> Holder:
     """Return a copy of the model with the whole value in place of its preview."""
     if isinstance(holder, Event):
         # The data of a ``patch.taken`` event is the value itself. Other events have the value in a field.
-        data = value if holder.type == "patch.taken" else _replaced(holder.data, value)
+        data = value if holder.type == "patch.taken" else _with_value_field(holder.data, value)
         return holder.model_copy(update={"data": data})
     if isinstance(holder, StepRecord):
-        result = _replaced(holder.result, value) if holder.kind == "request" else value
+        result = _with_value_field(holder.result, value) if holder.kind == "request" else value
         return holder.model_copy(update={"result": result})
     return holder.model_copy(update={"answer": value})
 
 
-def _replaced(record: dict[str, Any], value: Any) -> dict[str, Any]:
+def _with_value_field(record: dict[str, Any], value: Any) -> dict[str, Any]:
     """Return a copy of the record with `value` in its value field, unless that field has been redacted as a whole."""
     return {name: value if name in VALUE_FIELDS and current != MASK else current for name, current in record.items()}
 

@@ -2,8 +2,8 @@
 
 `protocol/failures.py` groups failed runs by the stable text, so that ``order 17 not found`` and ``order 18 not found``
 count as one failure. Numbers, ids, addresses, paths, subdomains and most quoted texts are taken to vary. `_CANDIDATE`
-finds them, and `_varying` exempts those that do identify a cause, such as the status in ``HTTP 404`` or the name in
-``no attribute 'total'``.
+finds them, and `_varying_spans` exempts those that do identify a cause, such as the status in ``HTTP 404`` or the name
+in ``no attribute 'total'``.
 
 These are heuristics. A wrong guess splits one cause into several groups, or merges different causes. The id of a group
 is a digest of the stable text, so a change of the rules changes such ids.
@@ -14,15 +14,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-_SUFFIX = r"(?:com?|org|net|ac|gov)\.[a-z]{2}"
+_TWO_PART_SUFFIX = r"(?:com?|org|net|ac|gov)\.[a-z]{2}"
 """A two-part ending of a domain, such as ``co.uk``."""
 _END_OF_HOST = r"(?![\w-]|\.\w)"
-_LABELS = rf"[\w-]++(?:\.[\w-]++){{0,4}}?(?!\.{_SUFFIX}{_END_OF_HOST})"
+_LABELS = rf"[\w-]++(?:\.[\w-]++){{0,4}}?(?!\.{_TWO_PART_SUFFIX}{_END_OF_HOST})"
 """One to five dot-separated labels of a host name. It never ends at the domain itself, as in ``example.co.uk``."""
 _SUBDOMAIN = rf"""(?<![\w.-])(?:
       (?:(?<=://)|(?<=@)|(?<=host=')|(?<=host[ =])|(?<=host:[ ])|(?<=host[ ]name[ ]")|(?<=resolve[ ])|(?<=resolve[ ]'))
-      {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_SUFFIX}|[a-z]{{2,}}+){_END_OF_HOST})
-    | {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_SUFFIX}|com|net|org|io){_END_OF_HOST})
+      {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_TWO_PART_SUFFIX}|[a-z]{{2,}}+){_END_OF_HOST})
+    | {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_TWO_PART_SUFFIX}|com|net|org|io){_END_OF_HOST})
 )"""
 """The labels before a domain, such as ``acme`` in ``acme.example.com``. Many services have one for each customer.
 
@@ -49,8 +49,8 @@ _QUOTED = r"""(?P<quoted>(?<![\w'])b?'(?>(?:[^'\\]|\\.|'(?=\w)){0,300})'
 _NO_PLAIN_WORD = r"(?<!\w)(?![a-zA-Z]*+[ ])"
 """Skips positions inside a word, and plain words before a space, so that most positions try no alternative."""
 _CANDIDATE = re.compile(f"{_NO_PLAIN_WORD}(?:{_QUOTED}|{_SUBDOMAIN}|{_UNQUOTED})", re.VERBOSE)
-"""A piece of a message that may vary. `_varying` tells the kinds apart by the named groups."""
-_BEFORE_CODE = re.compile(
+"""A piece of a message that may vary. `_varying_spans` tells the kinds apart by the named groups."""
+_BEFORE_STABLE_QUOTE = re.compile(
     r"""(?ix)(?:
       \b(?:step|workflow|attribute|module|function|argument|parameter|field|variable|class|type|column|table|relation
           |constraint|index|database|codec|host|model|tool)(?:\ named)?[:=]?\ ?
@@ -68,10 +68,10 @@ _SENTENCE = re.compile(r"[1-5]\d\d [A-Z]|[{\[]|.*? [a-z]+ [a-z]+")
 """The start of a quoted text that is a message itself: a status line, JSON, or prose of three or more words."""
 _NAME_IN_CODE = re.compile(r"[a-z_]+|[a-z]+(?:[A-Z][a-z]+)+|[A-Z_]{4,}")
 """An identifier in snake_case, camelCase or capitals."""
-_OF_CODE = re.compile(r"\b(?:Attribute|Name|Type|Import|ModuleNotFound|UnboundLocal)Error\b")
+_BUG_EXCEPTION = re.compile(r"\b(?:Attribute|Name|Type|Import|ModuleNotFound|UnboundLocal)Error\b")
 """The exceptions that indicate a bug, whose messages quote names from the code and not data."""
 _LOOK_BACK = 30
-"""How many characters before a candidate are searched for `_BEFORE_CODE` and `_BEFORE_STATUS`."""
+"""How many characters before a candidate are searched for `_BEFORE_STABLE_QUOTE` and `_BEFORE_STATUS`."""
 
 
 def split_varying(text: str, error_type: str) -> list[str]:
@@ -81,13 +81,13 @@ def split_varying(text: str, error_type: str) -> list[str]:
     empty. `error_type` is the class name of the exception.
     """
     parts, end = list[str](), 0
-    for start, stop in _varying(text, 0, len(text), f"{error_type} {text[:200]}"):
+    for start, stop in _varying_spans(text, 0, len(text), f"{error_type} {text[:200]}"):
         parts += text[end:start], text[start:stop]
         end = stop
     return [*parts, text[end:]]
 
 
-def _varying(text: str, start: int, end: int, heading: str) -> Iterator[tuple[int, int]]:
+def _varying_spans(text: str, start: int, end: int, heading: str) -> Iterator[tuple[int, int]]:
     """Yield the spans of varying data between `start` and `end`, in order.
 
     `heading` is the error's type and the beginning of its message. Both are searched for the names of exceptions,
@@ -97,36 +97,36 @@ def _varying(text: str, start: int, end: int, heading: str) -> Iterator[tuple[in
         if match["quoted"] is not None:
             # The span within the quotes. A bytes literal begins with two characters.
             inside = match.start() + (2 if match[0][0] == "b" else 1), match.end() - 1
-            if _tells_cause(text, match, text[inside[0] : inside[1]], heading):
+            if _identifies_cause(text, match, text[inside[0] : inside[1]], heading):
                 # The quoted text is stable as a whole, but may contain data.
-                yield from _varying(text, *inside, heading)
+                yield from _varying_spans(text, *inside, heading)
             else:
                 yield match.span()
         elif match["host"] is not None:  # A URL. Its path varies, but another domain is another cause.
-            yield from _varying(text, *match.span("host"), heading)
+            yield from _varying_spans(text, *match.span("host"), heading)
             yield match.span("resource")
         elif match["number"] is None or not _is_client_error(text, match):
             yield match.span()
 
 
-def _tells_cause(text: str, match: re.Match[str], content: str, heading: str) -> bool:
+def _identifies_cause(text: str, match: re.Match[str], content: str, heading: str) -> bool:
     """Return whether a quoted text identifies the cause, as opposed to being data. `content` lacks the quotes."""
-    if "://" in content or _SENTENCE.match(content) or _BEFORE_CODE.search(_before(text, match)):
+    if "://" in content or _SENTENCE.match(content) or _BEFORE_STABLE_QUOTE.search(_text_before(text, match)):
         return True
     if text[match.end() : match.end() + 1] == ":" and "{" in text[: match.start()]:
         return True  # It is the name of a field in JSON.
     # A missing key such as 'price' is probably written in the code, whereas 'A-17' is data.
     if "KeyError" in heading:
         return _NAME_IN_CODE.fullmatch(content) is not None
-    return _OF_CODE.search(heading) is not None
+    return _BUG_EXCEPTION.search(heading) is not None
 
 
 def _is_client_error(text: str, match: re.Match[str]) -> bool:
     """Return whether a matched number is a 4xx HTTP status, judging by the words around it."""
     if _CLIENT_ERROR.fullmatch(match[0]) is None:
         return False
-    return bool(_BEFORE_STATUS.search(_before(text, match)) or _AFTER_STATUS.match(text, match.end()))
+    return bool(_BEFORE_STATUS.search(_text_before(text, match)) or _AFTER_STATUS.match(text, match.end()))
 
 
-def _before(text: str, match: re.Match[str]) -> str:
+def _text_before(text: str, match: re.Match[str]) -> str:
     return text[max(0, match.start() - _LOOK_BACK) : match.start()]

@@ -34,7 +34,7 @@ def _in_utc(moment: datetime) -> datetime:
         raise ValueError("is not in the years 1 to 9999") from None
 
 
-GivenInstant = Annotated[Instant, AfterValidator(_in_utc)]
+InputInstant = Annotated[Instant, AfterValidator(_in_utc)]
 """An `Instant` that a caller sends. It must have a time zone, and is converted to UTC."""
 
 
@@ -58,21 +58,21 @@ class Wire(BaseModel):
         defer_build=True,
     )
 
-    _annexes: ClassVar[tuple[str, ...]] = ()
+    _type_metadata: ClassVar[tuple[str, ...]] = ()
     """The type metadata of each stored value that the model shows. Redaction reads from it which fields are secret.
 
-    It is declared as a `ClassVar` so that pydantic does not make it a field, and `_with_annex_of` sets it in the
-    instance's ``__dict__``. Copies therefore keep it, while JSON and ``==`` ignore it.
+    It is declared as a `ClassVar` so that pydantic does not make it a field, and `_with_type_metadata_of` sets it in
+    the instance's ``__dict__``. Copies therefore keep it, while JSON and ``==`` ignore it.
     """
 
-    def _with_annex_of(self, text: str | bytes | None) -> Self:
+    def _with_type_metadata_of(self, text: str | bytes | None) -> Self:
         """Attach the type metadata of a stored text to this newly built model, in place, and return the model.
 
         `text` is the JSON of a value, or of a record whose last field is the value.
         """
         # Type metadata is whitespace after the value, so in a record it precedes the closing brace.
         if metadata := metadata_of(text.removesuffix("}") if isinstance(text, str) else text):
-            vars(self)["_annexes"] = (*self._annexes, metadata)
+            vars(self)["_type_metadata"] = (*self._type_metadata, metadata)
         return self
 
     def to_wire(self) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from osprotocol.protocol._options import DURATION, Options, duration_ms
 
 Channel = Literal["mcp", "a2a"]
 """A way to vote in which a program can act without a person, so that a request has to allow it explicitly."""
-_PEOPLE = {"ge": 1, "le": limits.APPROVERS_PER_REQUEST}
+_PEOPLE_COUNT = {"ge": 1, "le": limits.APPROVERS_PER_REQUEST}
 """Field metadata with the bounds of a number of people."""
 
 
@@ -47,8 +47,8 @@ class ApprovalConfig(Options):
     timeout_ms: int | None = field(default=None, metadata=DURATION)
     auto_approve_on_timeout: bool = False
     approvers: tuple[str, ...] = ()
-    required_approvals: int = field(default=1, metadata=_PEOPLE)
-    reject_threshold: int = field(default=1, metadata=_PEOPLE)
+    required_approvals: int = field(default=1, metadata=_PEOPLE_COUNT)
+    reject_threshold: int = field(default=1, metadata=_PEOPLE_COUNT)
     channels: tuple[Channel, ...] = ()
     four_eyes: bool = False
     not_by: tuple[str, ...] = ()

@@ -15,7 +15,7 @@ from datetime import timedelta
 from typing import Any, Final, TypedDict
 
 from osprotocol import _compat
-from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
+from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, duration_ms
 
 _DEFAULT_TIMEOUT_MS: Final = int("10000")
 """The default time limit of the cleanup, which also serves as a sentinel.
@@ -47,8 +47,8 @@ class Cancel(Options):
     reason: str | None = None
     graceful: bool = True
     graceful_timeout_ms: int = field(default=_DEFAULT_TIMEOUT_MS, metadata=DURATION)
-    before_cancel: Callable[[], Any] | None = field(default=None, metadata=FUNCTION)
-    after_cancel: Callable[..., Any] | None = field(default=None, metadata=FUNCTION)
+    before_cancel: Callable[[], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
+    after_cancel: Callable[..., Any] | None = field(default=None, metadata=NOT_SERIALIZED)
     # Not a field, so that a `Cancel` among a run's values compares, serializes and digests as in earlier releases.
     has_own_timeout: InitVar[bool] = False
 
@@ -107,7 +107,7 @@ class Cancel(Options):
         self.__post_init__(state.get("has_own_timeout", False))  # Pickles of releases up to 0.5.0 lack it.
 
     @property
-    def _has_own_ten_seconds(self) -> bool:
+    def _has_explicit_default_timeout(self) -> bool:
         """Whether the user has explicitly set the timeout to the default value.
 
         Only then does the JSON need ``hasOwnTimeout``, which releases up to 0.5.0 reject.
@@ -117,7 +117,7 @@ class Cancel(Options):
     def to_wire(self) -> dict[str, Any]:
         """Return the options as JSON data, with ``hasOwnTimeout`` only if the limit needs it."""
         wire = super().to_wire()
-        return wire | {_OWN_TIMEOUT: True} if self._has_own_ten_seconds else wire
+        return wire | {_OWN_TIMEOUT: True} if self._has_explicit_default_timeout else wire
 
 
 class CancelDict(TypedDict, total=False):

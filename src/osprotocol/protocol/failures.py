@@ -2,7 +2,7 @@
 
 Runs have the same *reason* if they have the same workflow, exception type and message, apart from data that varies from
 run to run. For example, ``order 17 not found`` and ``order 18 not found`` are shown as one failure, ``order … not
-found``. `_varying.py` decides what varies, and `_engine/views/failures.py` builds the reports.
+found``. `_varying_spans.py` decides what varies, and `_engine/views/failures.py` builds the reports.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from osprotocol.protocol._wire import Instant, Wire
 
 COLUMNS = 48
 """The default number of time buckets in a histogram. For one day, each is half an hour."""
-_READ_CHARACTERS = 4 * limits.ERROR_CHARACTERS
+_MAX_EXAMINED_CHARACTERS = 4 * limits.ERROR_CHARACTERS
 """How much of a message is examined. It is more than is shown, because varying data may take up much of it."""
 _ID_CHARACTERS = 12
-_ELSE = "…"
+_ELLIPSIS = "…"
 """Replaces a part of the message that differs between runs."""
 
 
@@ -44,7 +44,7 @@ class Reason(NamedTuple):
         if self.parts == other.parts:
             return self
         pairs = zip(self.parts, other.parts, strict=True)
-        return self._replace(parts=tuple(mine if mine == theirs else _ELSE for mine, theirs in pairs))
+        return self._replace(parts=tuple(mine if mine == theirs else _ELLIPSIS for mine, theirs in pairs))
 
     @property
     def message(self) -> str:
@@ -57,7 +57,7 @@ def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
 
     The reason's id is a digest of the workflow, the type and the stable parts of the message.
     """
-    text = redact_text(without_run_suffix(message, run_id), fully=True)[:_READ_CHARACTERS]
+    text = redact_text(without_run_suffix(message, run_id), fully=True)[:_MAX_EXAMINED_CHARACTERS]
     parts = split_varying(" ".join(text.split()), type)
     # Truncate by the length of the stable parts, and count each varying part as one character. The cut, and so the id,
     # then does not depend on how long the varying data is.

@@ -14,7 +14,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from osprotocol._foundation import limits
-from osprotocol.protocol._wire import GivenInstant, Instant, TypeNotes, Wire
+from osprotocol.protocol._wire import InputInstant, Instant, TypeNotes, Wire
 from osprotocol.protocol.approval import ApprovalConfig, Channel
 from osprotocol.protocol.events import BulkResult
 from osprotocol.protocol.large import LargeValue
@@ -212,13 +212,13 @@ class FilterBody(Wire):
     workflow: str | None = None
     labels: dict[str, str] = Field(default_factory=dict)
     text: str | None = None
-    started_after: GivenInstant | None = None
-    started_before: GivenInstant | None = None
+    started_after: InputInstant | None = None
+    started_before: InputInstant | None = None
     parent: str | None = None
     continued: bool | None = None
     children: bool | None = None
-    ended_after: GivenInstant | None = None
-    ended_before: GivenInstant | None = None
+    ended_after: InputInstant | None = None
+    ended_before: InputInstant | None = None
     failure: str | None = None
     arguments: str | None = Field(default=None, pattern=r"\S")
 
@@ -296,7 +296,7 @@ class PruneBody(Wire):
         started: also the runs that they started, at any depth.
     """
 
-    older_than: GivenInstant
+    older_than: InputInstant
     workflow: str | None = None
     labels: dict[str, str] | None = None
     started: bool | None = None
@@ -486,8 +486,8 @@ class ScheduleBody(StartBody):
 class BackfillBody(Wire):
     """Start all runs that were due from `start` to `end`."""
 
-    start: GivenInstant
-    end: GivenInstant
+    start: InputInstant
+    end: InputInstant
 
 
 # The response to a request that starts several runs, such as a backfill.

@@ -14,7 +14,7 @@ from typing import Any, Literal
 
 from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms, given_span
+from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, duration_ms, parse_duration
 
 WhenFull = Literal["wait", "join", "replace", "cancel"]
 
@@ -51,7 +51,7 @@ class Limit(Options):
     key: str | None = field(default=None, metadata={"max_length": limits.IDEMPOTENCY_KEY_CHARACTERS})
     when_full: WhenFull = "wait"
     # The constructor puts a function that is passed as `key` here, so that the field `key` can be stored.
-    key_of: Callable[..., Any] | None = field(default=None, metadata=FUNCTION)
+    key_of: Callable[..., Any] | None = field(default=None, metadata=NOT_SERIALIZED)
 
     def __init__(
         self,
@@ -96,7 +96,7 @@ class Limit(Options):
         super().__init__(
             runs=runs,
             starts=starts,
-            per_ms=duration_ms(per_ms if per is None else given_span(per, "Limit.per"), "Limit.per"),
+            per_ms=duration_ms(per_ms if per is None else parse_duration(per, "Limit.per"), "Limit.per"),
             name=name,
             key=None if callable(key) else key,
             when_full=when_full,

@@ -152,10 +152,10 @@ class Request(Wire):
 
     _responder: _Responder | None = PrivateAttr(default=None)
     """None if the request was not read with a client, and so cannot be answered."""
-    _annex: str = PrivateAttr(default="")
+    _gate_type_metadata: str = PrivateAttr(default="")
     """For a gate, the type metadata of its answer, or else of its payload. `_client/gates.py` restores the result with
     it."""
-    _editable_annex: str = PrivateAttr(default="")
+    _editable_type_metadata: str = PrivateAttr(default="")
     """The type metadata of a payload that approvers may change. The console's form reads time zones from it."""
     _is_interrupt: ClassVar[bool] = False
     """Whether the request is an interrupt, which also accepts approve and reject.
@@ -172,7 +172,7 @@ class Request(Wire):
     @property
     def _redaction_schema(self) -> dict[str, Any] | None:
         """The schema that declares the secret fields: `schema_`, merged with the secrets of the stored values."""
-        return merge_secrets_schemas(self.schema_, *self._annexes)
+        return merge_secrets_schemas(self.schema_, *self._type_metadata)
 
     @property
     def seen(self) -> str:
@@ -200,11 +200,11 @@ class Request(Wire):
             InvalidAnswerError: the value is not valid, or the payload cannot be changed.
             RequestNotFoundError: the request is neither an approval nor such an interrupt.
         """
-        return await self._answered_by.vote(True, reason, self.id, by, self.seen, value=value)
+        return await self._required_responder.vote(True, reason, self.id, by, self.seen, value=value)
 
     async def reject(self, reason: str | None = None, *, by: str | None = None) -> Request:
         """Reject this request, or answer an interrupt with False. See `approve`."""
-        return await self._answered_by.vote(False, reason, self.id, by, self.seen)
+        return await self._required_responder.vote(False, reason, self.id, by, self.seen)
 
     async def respond(self, value: Any, *, by: str | None = None) -> Request:
         """Answer an input or attention request with a JSON value, or a value that pydantic can convert to JSON.
@@ -218,7 +218,7 @@ class Request(Wire):
             NotAnApproverError: the person may not answer this request.
             RequestNotFoundError: the request is an approval.
         """
-        return await self._answered_by.respond(value, self.id, by, self.seen)
+        return await self._required_responder.respond(value, self.id, by, self.seen)
 
     async def delegate(self, to: str, reason: str | None = None, *, by: str | None = None) -> Request:
         """Let another person answer this request on your behalf, and return the updated request.
@@ -237,7 +237,7 @@ class Request(Wire):
             InvalidOptionError: `to` is not allowed to answer, or can already answer.
             RequestClosedError: the request is closed.
         """
-        return await self._answered_by.delegate(to, reason, self.id, by)
+        return await self._required_responder.delegate(to, reason, self.id, by)
 
     async def read_file(self, name: str) -> File:
         """Read a `File` of the payload, by its name or its ``sha256``.
@@ -255,10 +255,10 @@ class Request(Wire):
             raise AttachmentNotFoundError(self.run_id, self.id, name)
         if len({attachment.sha256 for attachment in files}) > 1:
             raise InvalidOptionError("name", f"request {self.id} has several files named {name!r}; pass a sha256")
-        return await self._answered_by.read_file(self.id, files[0])
+        return await self._required_responder.read_file(self.id, files[0])
 
     @property
-    def _answered_by(self) -> _Responder:
+    def _required_responder(self) -> _Responder:
         """The attached responder. Raises `NoClientError` if there is none."""
         if self._responder is None:
             raise NoClientError(f"request {self.id} was not read with a client")
@@ -312,7 +312,7 @@ class Approval(Wire, Generic[T]):
     if not TYPE_CHECKING:  # Type checkers accept any attribute on a class with `__getattribute__`.
 
         def __getattribute__(self, name: str) -> Any:
-            if name in _OBSERVED and (observer := observer_by_id.get(id(self))) is not None:
+            if name in _OBSERVED_ATTRIBUTES and (observer := observer_by_id.get(id(self))) is not None:
                 observer.on_read()
             return super().__getattribute__(name)
 
@@ -327,6 +327,6 @@ class Approval(Wire, Generic[T]):
         return self
 
 
-_OBSERVED = frozenset((*Approval.model_fields, "people", "require", "__dict__"))
+_OBSERVED_ATTRIBUTES = frozenset((*Approval.model_fields, "people", "require", "__dict__"))
 """The attributes whose access counts as reading an approval: the public ones, and ``__dict__``, through which pydantic
 serializes, prints and copies it."""

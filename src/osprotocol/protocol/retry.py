@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Literal, TypedDict
 
 from osprotocol import _compat
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms, span_ms
+from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, duration_ms, parse_duration_ms
 
 _MAX_DELAY_MS = 60_000
 _JITTER = 0.2
@@ -60,7 +60,7 @@ class RetryLater(Exception):
 
     def __init__(self, after: float | timedelta, *, pause_limit: bool = False) -> None:
         super().__init__(after)
-        self.after_ms = span_ms(after, "RetryLater.after") or 0
+        self.after_ms = parse_duration_ms(after, "RetryLater.after") or 0
         self._is_last = False
         if not isinstance(pause_limit, bool):
             raise InvalidOptionError("RetryLater.pause_limit", f"must be True or False, not {pause_limit!r:.60}")
@@ -92,8 +92,8 @@ class Retry(Options):
     backoff: Literal["none", "linear", "exponential"] = "exponential"
     max_delay_ms: int | None = field(default=_MAX_DELAY_MS, metadata=DURATION)
     jitter: float = field(default=_JITTER, metadata={"ge": 0, "le": 1, "allow_inf_nan": False})
-    should_retry: Callable[[Exception], Any] | None = field(default=None, metadata=FUNCTION)
-    on_retry: Callable[[Exception, int], Any] | None = field(default=None, metadata=FUNCTION)
+    should_retry: Callable[[Exception], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
+    on_retry: Callable[[Exception, int], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
 
     _defaulted: ClassVar[frozenset[str]] = frozenset()
     """Which of `backoff`, `max_delay_ms` and `jitter` the caller omitted. It is set on the instance, but is not a

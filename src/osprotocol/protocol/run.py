@@ -21,7 +21,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.ids import check_queue
 from osprotocol._foundation.invisible import strip_invisible
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
+from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, duration_ms
 from osprotocol.protocol.budget import Budget
 from osprotocol.protocol.cancel import Cancel, CancelDict
 from osprotocol.protocol.limit import Limit
@@ -86,14 +86,14 @@ else:
     _R_contra = TypeVar("_R_contra", contravariant=True)
     _R = TypeVar("_R")
 
-    class _Connections(type(Protocol)):
+    class _ConnectionMeta(type(Protocol)):
         """The metaclass that makes any object with `execute` or `cursor` an instance of `Connection`."""
 
         def __instancecheck__(cls, value: object) -> bool:
             # From Python 3.12, a `Protocol` does not see through `django.db.connection`, which is a proxy.
             return hasattr(value, "execute") or hasattr(value, "cursor")
 
-    class Connection(Protocol, metaclass=_Connections):
+    class Connection(Protocol, metaclass=_ConnectionMeta):
         """A database connection of psycopg, SQLAlchemy or Django."""
 
         @property
@@ -103,7 +103,7 @@ else:
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
 """The characters that a database cannot store in text: NUL and lone surrogates."""
-_NEWER = ("by", *_compat.NEWER_OPTIONS.values())  # Release 0.1 also rejects `by`.
+_NEWER_KEYS = ("by", *_compat.NEWER_OPTIONS.values())  # Release 0.1 also rejects `by`.
 """The JSON keys that some earlier release rejects, and that `RunOptions.to_wire` therefore omits unless they are
 set."""
 _NOT_IN_NAMES = re.compile(r"[\x00-\x1f\ud800-\udfff]")
@@ -145,9 +145,9 @@ class RunOptions(Options, Generic[_R_contra]):
     timeout: Timeout | None = None
     retry: Retry | None = None
     cancel: Cancel | None = None
-    on_complete: Callable[[_R_contra], Any] | None = field(default=None, metadata=FUNCTION)
-    on_failed: Callable[[Any], Any] | None = field(default=None, metadata=FUNCTION)
-    on_status_change: Callable[[RunStatus], Any] | None = field(default=None, metadata=FUNCTION)
+    on_complete: Callable[[_R_contra], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
+    on_failed: Callable[[Any], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
+    on_status_change: Callable[[RunStatus], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
     labels: Mapping[str, str] = field(default_factory=dict)
     idempotency_key: str | None = field(
         default=None,
@@ -157,7 +157,7 @@ class RunOptions(Options, Generic[_R_contra]):
     limit: Limit | None = None
     head_start_ms: int = field(default=0, metadata=DURATION | {"ge": -limits.DURATION_MS})
     budget: Budget | None = None
-    connection: Connection | None = field(default=None, metadata=FUNCTION)
+    connection: Connection | None = field(default=None, metadata=NOT_SERIALIZED)
     by: str | tuple[str, ...] | None = None
     inherited_labels: tuple[str, ...] = ()
     queue: str | None = None
@@ -242,7 +242,7 @@ class RunOptions(Options, Generic[_R_contra]):
         )
 
     def __post_init__(self) -> None:
-        problem = _problem_of_labels(self.labels)
+        problem = _labels_problem(self.labels)
         if problem is not None:
             raise InvalidOptionError("RunOptions.labels", problem)
         inherited_names = self.inherited_labels
@@ -262,7 +262,7 @@ class RunOptions(Options, Generic[_R_contra]):
             raise InvalidOptionError("expires", f"is in {self.expires.year}; in JSON, write a duration as 'PT90S'")
         if self.queue is not None:
             check_queue(self.queue, "queue")
-        if self.by is not None and (problem := _problem_of_starters(self.starters)):
+        if self.by is not None and (problem := _starters_problem(self.starters)):
             raise InvalidOptionError("RunOptions.by", problem)
 
     @property
@@ -276,15 +276,15 @@ class RunOptions(Options, Generic[_R_contra]):
         if self.cancel is not None:
             # Pydantic serializes only fields, and `Cancel.to_wire` may add ``hasOwnTimeout``.
             wire["cancel"] = self.cancel.to_wire()
-        return {name: value for name, value in wire.items() if name not in _NEWER or value not in (None, [])}
+        return {name: value for name, value in wire.items() if name not in _NEWER_KEYS or value not in (None, [])}
 
     @property
-    def _has_own_ten_seconds(self) -> bool:
+    def _has_explicit_default_timeout(self) -> bool:
         """Whether the cleanup's timeout is explicitly set to its default value.
 
         The JSON then has ``cancel.hasOwnTimeout``, which releases up to 0.5.0 reject.
         """
-        return self.cancel is not None and self.cancel._has_own_ten_seconds
+        return self.cancel is not None and self.cancel._has_explicit_default_timeout
 
     def _with_default_cleanup_timeout(self) -> RunOptions[_R_contra]:
         """Return a copy without ``cancel.hasOwnTimeout``, so that releases up to 0.5.0 can read it."""
@@ -354,7 +354,7 @@ def refuse_connection(options: RunOptions | None) -> None:
         )
 
 
-def _problem_of_starters(names: tuple[str, ...]) -> str | None:
+def _starters_problem(names: tuple[str, ...]) -> str | None:
     """Return what is wrong with the names in `RunOptions.by`; None if they are valid."""
     if not 0 < len(names) <= limits.APPROVERS_PER_REQUEST:
         return f"must be 1 to APPROVERS_PER_REQUEST = {limits.APPROVERS_PER_REQUEST} names, not {len(names)}"
@@ -364,7 +364,7 @@ def _problem_of_starters(names: tuple[str, ...]) -> str | None:
     return None
 
 
-def _problem_of_labels(labels: Mapping[str, str]) -> str | None:
+def _labels_problem(labels: Mapping[str, str]) -> str | None:
     """Return what is wrong with a run's labels; None if they are valid."""
     if len(labels) > limits.LABELS_PER_RUN:
         return f"{len(labels)} labels are over the limit LABELS_PER_RUN = {limits.LABELS_PER_RUN}"

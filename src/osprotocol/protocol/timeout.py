@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Any, Literal, Required, TypedDict
 
 from osprotocol import _compat
-from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
+from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, duration_ms
 
 
 @dataclass(frozen=True, init=False)
@@ -31,7 +31,7 @@ class Timeout(Options):
     ms: int = field(metadata=DURATION | {"ge": 1})
     on_timeout: Literal["fail", "cancel", "continue"] = "fail"
     clock: Literal["active", "wall"] = "active"
-    on_timeout_callback: Callable[[], Any] | None = field(default=None, metadata=FUNCTION)
+    on_timeout_callback: Callable[[], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(

@@ -8,7 +8,7 @@ from __future__ import annotations
 from pydantic import Field
 
 from osprotocol._foundation import limits
-from osprotocol.protocol._wire import GivenInstant, Instant, Wire
+from osprotocol.protocol._wire import InputInstant, Instant, Wire
 
 
 class FailedDelivery(Wire):
@@ -99,7 +99,7 @@ class ReplayBody(Wire):
         since: time of the first event.
     """
 
-    since: GivenInstant
+    since: InputInstant
 
 
 class WebhookTest(Wire):

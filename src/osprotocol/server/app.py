@@ -24,12 +24,12 @@ from osprotocol.server.auth.authenticator import Authenticator
 from osprotocol.server.channels.channels import Channels
 from osprotocol.server.console.timelines.cache import TimelineCache
 from osprotocol.server.http import middleware
-from osprotocol.server.http.old_clients import OldClients
-from osprotocol.server.http.openapi import describe
-from osprotocol.server.http.prefix import UnderPrefix
-from osprotocol.server.inbound.refusals import CountedRefusals
-from osprotocol.server.metrics import Measured, Metrics
-from osprotocol.server.outage import DatabaseWatch, unfinished_page
+from osprotocol.server.http.old_clients import OldClientMiddleware
+from osprotocol.server.http.openapi import openapi_document
+from osprotocol.server.http.prefix import PrefixMiddleware
+from osprotocol.server.inbound.rejections import RejectionCounterMiddleware
+from osprotocol.server.metrics import Metrics, MetricsMiddleware
+from osprotocol.server.outage import OutageMiddleware, unfinished_page
 from osprotocol.server.routes import (
     conversation,
     events,
@@ -90,21 +90,23 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app.state.shared = AppState(client, engine, services, settings, hub)
     app.state.authenticator = Authenticator(settings, services)
     metrics = app.state.metrics = Metrics(hub)
-    app.state.channels = Channels(settings.channels, services, metrics.notified, proxy=settings.outgoing_proxy)
+    app.state.channels = Channels(
+        settings.channels, services, metrics.record_notification_try, proxy=settings.outgoing_proxy
+    )
     app.state.readiness = Readiness(logging.getLogger("osprotocol.server"))
     app.state.timelines = TimelineCache()
     error_handlers.install(app)
     app.state.mcp = mcp_mount.McpMount(app.state.authenticator.server_key)
     app.router.routes.extend(_OTHER_ROUTES)
     # Each middleware wraps those before it, so a request passes through them from the last to the first.
-    app.add_middleware(OldClients)
-    app.add_middleware(DatabaseWatch, engine)
+    app.add_middleware(OldClientMiddleware)
+    app.add_middleware(OutageMiddleware, engine)
     # This builds Starlette's middleware stack and wraps it in the security checks. `add_middleware` cannot be used
     # afterwards, so the remaining middleware wraps the stack directly.
     middleware.install(app, settings, unfinished_page)
-    app.middleware_stack = Measured(CountedRefusals(app.middleware_stack, services), metrics)  # type: ignore[arg-type]
+    app.middleware_stack = MetricsMiddleware(RejectionCounterMiddleware(app.middleware_stack, services), metrics)  # type: ignore[arg-type]
     if settings.prefix:
-        app.middleware_stack = UnderPrefix(app.middleware_stack, settings.prefix)
+        app.middleware_stack = PrefixMiddleware(app.middleware_stack, settings.prefix)
     return app
 
 
@@ -126,7 +128,7 @@ def api() -> FastAPI:
     )
     # Add the route objects directly, because `include_router` would analyze each route again for every application.
     app.router.routes.extend(_API_ROUTES)
-    app.state.description = cache(lambda: describe(app, API_ROUTERS))
+    app.state.description = cache(lambda: openapi_document(app, API_ROUTERS))
     return app
 
 

@@ -15,9 +15,9 @@ from typing import NamedTuple
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot, identity
 from osprotocol._text import format
-from osprotocol._text.numbers import Mark
+from osprotocol._text.numbers import DecimalMark
 from osprotocol._text.request_search import has_words
-from osprotocol._text.status import now_asked
+from osprotocol._text.status import current_approvers
 from osprotocol.engine import RequestFilter
 from osprotocol.protocol.request import Request
 from osprotocol.server.auth.answer_links import needs_sign_in
@@ -45,7 +45,7 @@ class InboxFilter(NamedTuple):
 
     workflow: str = ""
     text: str = ""
-    mark: Mark = "."
+    mark: DecimalMark = "."
 
     @property
     def query(self) -> dict[str, str]:
@@ -84,7 +84,7 @@ async def voter_slot_or_denial(state: ScopedState, request: Request) -> VoterSlo
         case DenialReason.TAKEN:
             return "Your deputy already answered for you."
         case DenialReason.NOT_NAMED:
-            return f"Only {format.listed(now_asked(request), limit=8)} can answer this."
+            return f"Only {format.listed(current_approvers(request), limit=8)} can answer this."
         case DenialReason.NOT_BY:
             return "Another person must answer this."
         case DenialReason.FOUR_EYES | DenialReason.OWN_RUN:
@@ -137,12 +137,12 @@ def has_answered(principal: Principal, request: Request) -> bool:
     return any(identity(response.by) == identity(principal.name) for response in request.responses)
 
 
-def urgency(request: Request) -> tuple[bool, datetime, datetime]:
+def urgency_key(request: Request) -> tuple[bool, datetime, datetime]:
     """Return a sort key: by deadline, then by age. Requests without a deadline come last."""
     return request.expires_at is None, request.expires_at or request.opened_at, request.opened_at
 
 
-async def waiting(state: ScopedState, inbox_filter: InboxFilter) -> tuple[list[Request], list[Request], bool]:
+async def inbox_requests(state: ScopedState, inbox_filter: InboxFilter) -> tuple[list[Request], list[Request], bool]:
     """Return the contents of the inbox.
 
     Returns:
@@ -150,23 +150,25 @@ async def waiting(state: ScopedState, inbox_filter: InboxFilter) -> tuple[list[R
         were read. Both lists have the most urgent request first.
     """
     # None selects the requests for everyone.
-    all_requests, has_more = await oldest(state, None, MAX_INBOX_REQUESTS, inbox_filter)
+    all_requests, has_more = await oldest_requests(state, None, MAX_INBOX_REQUESTS, inbox_filter)
     may_have_own = (all_requests or has_more) and state.principal.may(Permission.ANSWER)
     own_requests = (
-        (await oldest(state, state.principal.name, MAX_INBOX_REQUESTS, inbox_filter))[0] if may_have_own else []
+        (await oldest_requests(state, state.principal.name, MAX_INBOX_REQUESTS, inbox_filter))[0]
+        if may_have_own
+        else []
     )
-    return sorted(own_requests, key=urgency), sorted(all_requests, key=urgency), has_more
+    return sorted(own_requests, key=urgency_key), sorted(all_requests, key=urgency_key), has_more
 
 
-async def count(state: ScopedState) -> tuple[int, str]:
+async def inbox_count(state: ScopedState) -> tuple[int, str]:
     """Return how many inbox requests wait for the user, and the badge text, such as ``100+`` if there may be more."""
     if not state.principal.may(Permission.ANSWER):
         return 0, ""
-    requests, has_more = await oldest(state, state.principal.name)
+    requests, has_more = await oldest_requests(state, state.principal.name)
     return len(requests), f"{len(requests)}+" if has_more else str(len(requests))
 
 
-async def oldest(
+async def oldest_requests(
     state: ScopedState, person: str | None, limit: int = _MAX_COUNTED, inbox_filter: InboxFilter = _UNFILTERED
 ) -> tuple[list[Request], bool]:
     """Return the oldest open inbox requests that the user can see, and whether there may be more.
@@ -203,8 +205,8 @@ async def next_of(state: ScopedState, view: str, after: Request, inbox_filter: I
     The search follows the order of urgency from `after`, and wraps around at the end. `view` is the inbox's list: "all"
     for all requests, and anything else for the user's own.
     """
-    own_requests, all_requests, _ = await waiting(state, inbox_filter)
+    own_requests, all_requests, _ = await inbox_requests(state, inbox_filter)
     others = [request for request in (all_requests if view == "all" else own_requests) if request.id != after.id]
-    following = [request for request in others if urgency(request) >= urgency(after)]
+    following = [request for request in others if urgency_key(request) >= urgency_key(after)]
     answerable_ids = {request.id for request in own_requests}
     return next((request.id for request in (*following, *others) if request.id in answerable_ids), None)

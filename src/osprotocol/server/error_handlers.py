@@ -24,7 +24,7 @@ from osprotocol.errors import EngineError, InvalidValueError, NotSignedInError, 
 from osprotocol.protocol.http import Problem
 from osprotocol.server.console import error_page
 from osprotocol.server.console.rendering import plain_error_page
-from osprotocol.server.console.routing import see
+from osprotocol.server.console.routing import redirect
 from osprotocol.server.http.problems import error_response, http_problem, problem_response
 from osprotocol.server.outage import is_page, outage_response
 
@@ -42,7 +42,7 @@ async def _on_error(request: Request, error: Exception) -> Response:
         query = request.url.remove_query_params("code").query
         path = request.url.path + (f"?{query}" if query else "")
         location = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
-        return see(location)
+        return redirect(location)
     if is_page(request):
         try:
             return await error_page(request, error)

@@ -26,8 +26,8 @@ from osprotocol._engine.views.durations import DURATION_BOUNDS_S, OUTCOMES
 from osprotocol._engine.views.statistics import DecisionTimes
 from osprotocol._foundation.clock import monotonic_s, to_datetime
 from osprotocol._lifecycle.step_limits import Reason
+from osprotocol._services.incidents.health_snapshot import HealthSnapshot
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import Survey
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.schedule import ScheduleInfo
@@ -42,7 +42,7 @@ _BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
 
 
 @dataclass
-class _Told(Collector):
+class _StaticCollector(Collector):
     """A fixed list of metrics in the form of a collector, which `generate_latest` requires."""
 
     found: Iterable[Metric]
@@ -61,7 +61,7 @@ class Metrics:
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
         self._registry = CollectorRegistry()
-        self._answers = Counter(
+        self._responses = Counter(
             "osp_http_requests", "HTTP requests answered.", ["method", "route", "status"], registry=self._registry
         )
         self._durations = Histogram(
@@ -71,7 +71,7 @@ class Metrics:
             buckets=_BUCKETS_S,
             registry=self._registry,
         )
-        self._tries = Counter(
+        self._webhook_tries = Counter(
             "osp_webhook_tries", "Messages sent to webhooks.", ["webhook", "outcome"], registry=self._registry
         )
         self._notifications = Counter(
@@ -80,14 +80,14 @@ class Metrics:
 
     def answered(self, method: str, route: str, status: int, seconds: float) -> None:
         """Record an HTTP response. `route` is the route's template, such as ``/api/v1/runs/{run_id}``."""
-        self._answers.labels(method, route, str(status)).inc()
+        self._responses.labels(method, route, str(status)).inc()
         self._durations.labels(method, route).observe(seconds)
 
-    def tried(self, webhook: str, accepted: bool) -> None:
+    def record_webhook_try(self, webhook: str, accepted: bool) -> None:
         """Count one try to deliver to an outgoing webhook, and whether the endpoint accepted it."""
-        self._tries.labels(webhook, "accepted" if accepted else "failed").inc()
+        self._webhook_tries.labels(webhook, "accepted" if accepted else "failed").inc()
 
-    def notified(self, channel: str, accepted: bool) -> None:
+    def record_notification_try(self, channel: str, accepted: bool) -> None:
         """Count one try to notify a person, and whether the channel accepted it."""
         self._notifications.labels(channel, "accepted" if accepted else "failed").inc()
 
@@ -96,7 +96,7 @@ class Metrics:
         statistics: Statistics,
         problems: int,
         decisions: DecisionTimes,
-        health: Survey,
+        health: HealthSnapshot,
         skipping_since: Mapping[str, int],
         durations: Mapping[tuple[str, str, int], tuple[int, int]],
     ) -> bytes:
@@ -146,11 +146,11 @@ class Metrics:
             ("osp_requests_late", "Open requests past half of the time until they expire.", decisions.late),
             (*DATABASE_UP, 1),
             ("osp_problems", "Problems that make the server unready.", problems),
-            ("osp_streams_open", "Open live streams.", self._hub.streams),
+            ("osp_streams_open", "Open live streams.", self._hub.stream_count),
         )
         counters = (
             ("osp_stream_events_sent", "Events and log lines queued for live streams.", self._hub.sent),
-            ("osp_stream_resets", "Live streams that fell too far behind and were restarted.", self._hub.resets),
+            ("osp_stream_resets", "Live streams that fell too far behind and were restarted.", self._hub.reset_count),
         )
         families = [
             *(GaugeMetricFamily(*gauge) for gauge in gauges),
@@ -166,7 +166,7 @@ class Metrics:
         ]
         families.append(_limited_steps_gauge(queues))
         return generate_latest(
-            _Told([runs, webhook_ages, decision_waits, incidents, *families, *self._registry.collect()])
+            _StaticCollector([runs, webhook_ages, decision_waits, incidents, *families, *self._registry.collect()])
         )
 
 
@@ -293,7 +293,7 @@ def _age_s(since: datetime | None, now: datetime) -> float:
     return 0.0 if since is None else max(0.0, (now - since).total_seconds())
 
 
-class Measured:
+class MetricsMiddleware:
     """ASGI middleware that counts and times every request under the template of its route."""
 
     def __init__(self, app: ASGIApp, metrics: Metrics) -> None:

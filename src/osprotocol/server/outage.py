@@ -1,6 +1,6 @@
 """Answers requests for pages and ``/metrics`` promptly while the database is unreachable.
 
-The engine waits for a database that is down, so these requests would hang. `DatabaseWatch` probes the database once
+The engine waits for a database that is down, so these requests would hang. `OutageMiddleware` probes the database once
 such a request is slow, and sends `outage_response` if the probes fail. API requests keep waiting, so that they outlast
 a failover. `error_handlers.py` and `http/middleware.py` also send the responses defined here.
 """
@@ -22,10 +22,10 @@ from osprotocol.server.metrics import CONTENT_TYPE, DATABASE_UP
 
 _SLOW_S = 1.0
 """How long a request may take before the database is probed, and the delay between probes."""
-_TURN_S, _TURNS = 0.1, 20
+_POLL_INTERVAL_S, _MAX_POLLS = 0.1, 20
 """The database has this many short sleeps to answer. With one deadline, a busy event loop would look like an outage."""
 _MACHINE_PATHS = ("/api/", "/mcp", "/a2a", "/.well-known/", "/webhooks/", "/healthz", "/readyz", "/metrics", "/static/")
-_MAY_APPLY = "Your change may still take effect, so check before you repeat it."
+_MAY_APPLY_ADVICE = "Your change may still take effect, so check before you repeat it."
 
 
 def is_page(request: Request) -> bool:
@@ -46,7 +46,7 @@ def outage_response(request: Request) -> Response:
     text = (
         "The server is running, but cannot reach its database; its log has the reason. Runs continue when it is back."
     )
-    advice = "This page reloads by itself." if is_read else _MAY_APPLY
+    advice = "This page reloads by itself." if is_read else _MAY_APPLY_ADVICE
     page = plain_error_page(request, "The database is unavailable", f"{text} {advice}")
     page.headers.update({"Osp-Database": "unavailable"} | ({"Refresh": "5"} if is_read else {}))
     return page
@@ -55,11 +55,11 @@ def outage_response(request: Request) -> Response:
 def unfinished_page(scope: Scope, reason: str) -> Response | None:
     """Return the error page for a request that timed out or was cut off by a shutdown; None if it is not for a page."""
     request = Request(scope)
-    advice = "Try again." if request.method == "GET" else _MAY_APPLY
+    advice = "Try again." if request.method == "GET" else _MAY_APPLY_ADVICE
     return plain_error_page(request, "That did not finish", f"{reason} {advice}") if is_page(request) else None
 
 
-class DatabaseWatch:
+class OutageMiddleware:
     """ASGI middleware that cancels a slow request for a page or for metrics if the database does not answer."""
 
     def __init__(self, app: ASGIApp, engine: EmbeddedEngine) -> None:
@@ -110,8 +110,8 @@ class DatabaseWatch:
         if not self._probes or any(probe.done() for probe in self._probes):
             self._probes = [start_task(self._probe(by_writer)) for by_writer in (False, True)]
         probes = self._probes
-        for _ in range(_TURNS):
-            await asyncio.sleep(_TURN_S)
+        for _ in range(_MAX_POLLS):
+            await asyncio.sleep(_POLL_INTERVAL_S)
             if any(probe.done() and probe.result() for probe in probes):
                 return True
         return False

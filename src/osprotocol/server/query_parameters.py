@@ -28,7 +28,7 @@ def check_query(request: Request) -> None:
     route = request.scope.get("route")
     if not request.url.query or not isinstance(route, APIRoute):
         return
-    declared_names = set(_parameters(route.dependant))
+    declared_names = set(_query_parameter_names(route.dependant))
     unknown_names = [name for name in dict.fromkeys(request.query_params) if name not in declared_names]
     if unknown_names:
         advice = f"use {', '.join(sorted(declared_names))}" if declared_names else "this path has none"
@@ -44,8 +44,8 @@ def check_one_workflow(query: QueryParams) -> None:
         raise InvalidOptionError("workflow", "takes one name; ask once for each")
 
 
-def _parameters(dependant: Dependant) -> Iterator[str]:
+def _query_parameter_names(dependant: Dependant) -> Iterator[str]:
     """Yield the query parameter names of a route and all its dependencies, from FastAPI's dependency tree."""
     yield from (field.alias for field in dependant.query_params)
     for dependency in dependant.dependencies:
-        yield from _parameters(dependency)
+        yield from _query_parameter_names(dependency)

@@ -42,14 +42,14 @@ if TYPE_CHECKING:
 
 _GRACE_S = 5
 """The longest time that requests in progress may take to finish at shutdown."""
-_TURNS = 4
+_REGISTRATION_ITERATIONS = 4
 """How many event loop iterations to allow between accepting a connection and uvicorn's registering it. One or two are
 needed."""
 _KEEP_ALIVE_S = 30
-_HEADER_BYTES = 65_536
+_MAX_HEADER_BYTES = 65_536
 _TICKS_PER_S = 10
 """How often per second uvicorn calls `on_tick`."""
-_EVERYWHERE = ("0.0.0.0", "::", "")
+_WILDCARD_HOSTS = ("0.0.0.0", "::", "")
 """The hosts that mean "listen on all interfaces"."""
 
 _log = logging.getLogger("osprotocol.server")
@@ -61,7 +61,7 @@ class CannotListenError(EngineError):
     code = "cannot-listen"
 
 
-class _Server(uvicorn.Server):
+class _UvicornServer(uvicorn.Server):
     """A uvicorn server that reports when it is ready, aborts timed-out connections, and installs no signal handlers.
 
     Attributes:
@@ -71,13 +71,13 @@ class _Server(uvicorn.Server):
     def __init__(self, config: uvicorn.Config, connections: Connections) -> None:
         super().__init__(config)
         self.ready = asyncio.Event()
-        self._all = connections
+        self._connections = connections
         self._acceptors: list[asyncio.Task[None]] = []
         """On Windows' proactor loop, the tasks that accept connections; otherwise empty."""
 
     async def on_tick(self, counter: int) -> bool:
         if counter % _TICKS_PER_S == 0:
-            self._all.abort_timed_out()
+            self._connections.abort_timed_out()
         return await super().on_tick(counter)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
@@ -91,7 +91,7 @@ class _Server(uvicorn.Server):
                 "server_state": self.server_state,
                 "app_state": self.lifespan.state,
             }
-            new_protocol = partial(self._all.protocol, **protocol_arguments)
+            new_protocol = partial(self._connections.protocol, **protocol_arguments)
             self._acceptors = [start_task(proactor.accept_forever(listening, new_protocol)) for listening in sockets]
         else:
             await super().startup(sockets)
@@ -119,7 +119,7 @@ async def stop_accepting(servers: Sequence[asyncio.Server]) -> None:
     for server in servers:
         for listening in server.sockets:
             loop.remove_reader(listening.fileno())
-    for _ in range(_TURNS):
+    for _ in range(_REGISTRATION_ITERATIONS):
         await asyncio.sleep(0)
 
 
@@ -169,7 +169,7 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         _log.warning("%s", warning)
     listener = listen(settings.host, settings.port)
     settings = replace(settings, port=listener.getsockname()[1])
-    if settings.host.strip("[]") in _EVERYWHERE:  # `address_of` advertises this host name, so allow it
+    if settings.host.strip("[]") in _WILDCARD_HOSTS:  # `address_of` advertises this host name, so allow it
         own_host = f"{socket.gethostname()}:{settings.port}"
         settings = replace(settings, allow_hosts=(*settings.allow_hosts, own_host))
     app = create_app(client, services, settings)
@@ -187,13 +187,13 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         server_header=False,
         timeout_keep_alive=_KEEP_ALIVE_S,
         timeout_graceful_shutdown=min(_GRACE_S, max(1, int(app.state.shared.engine.shutdown.grace_s))),
-        h11_max_incomplete_event_size=_HEADER_BYTES,
+        h11_max_incomplete_event_size=_MAX_HEADER_BYTES,
     )
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
     filtered_loggers = [logging.getLogger(name) for name in ("asyncio", "uvicorn.error")]
     for logger in filtered_loggers:
         logger.addFilter(connections.log)
-    server = _Server(config, connections)
+    server = _UvicornServer(config, connections)
     server_task = start_task(server.serve(sockets=[listener]))
     try:
         ready_task = start_task(server.ready.wait())
@@ -208,7 +208,9 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         channels.address = address
         await services.addresses.set_channels(channels.kinds)
         async with (
-            WebhookSender(services.clock, app.state.metrics.tried, proxy=settings.outgoing_proxy) as sender,
+            WebhookSender(
+                services.clock, app.state.metrics.record_webhook_try, proxy=settings.outgoing_proxy
+            ) as sender,
             WebhookSupervisor(database, sender.send, address),
             NotificationDispatcher(
                 database,
@@ -245,6 +247,6 @@ def address_of(settings: ServerSettings) -> str:
     if settings.public_url is not None:
         return settings.public_url.rstrip("/")
     host = settings.host.strip("[]")
-    if host in _EVERYWHERE:
+    if host in _WILDCARD_HOSTS:
         host = socket.gethostname()
     return f"http://{f'[{host}]' if ':' in host else host}:{settings.port}"

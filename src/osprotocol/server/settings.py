@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, ClassVar
 from urllib.parse import urlsplit
 
 if TYPE_CHECKING:
-    from osprotocol._services.notifications.recipients import Kind
+    from osprotocol._services.notifications.recipients import ChannelKind
     from osprotocol.server.outbound.proxy import OutgoingProxy
 
 
@@ -64,7 +64,7 @@ class ChannelSettings:
     source: str
 
     @property
-    def kind(self) -> Kind:
+    def kind(self) -> ChannelKind:
         """The kind of address that people enter for this channel.
 
         ``mail`` is an email address, and ``address`` is a text that replaces ``{to}`` in the URL. With ``fixed``, the
@@ -91,7 +91,7 @@ class SlackSettings:
     app: str = field(repr=False)
     url: str = "https://slack.com/api/"
     name: ClassVar[str] = "slack"
-    kind: ClassVar[Kind] = "slack"
+    kind: ClassVar[ChannelKind] = "slack"
     source: ClassVar[str] = "OSP_SLACK_BOT"
 
 

@@ -19,42 +19,42 @@ from osprotocol.errors import InvalidOptionError, InvalidSignatureError
 
 _TOLERANCE_S = 300
 """How far a signed timestamp may differ from the server's clock, in either direction."""
-_NEVER = -(10**12)
+_INVALID_TIMESTAMP = -(10**12)
 """Stands for a missing or malformed timestamp. It lies so far in the past that the tolerance check rejects it."""
 
 
-def _standard(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
+def _verify_standard(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
     """Verify a Standard Webhooks signature of the id, timestamp and body. Svix uses other header names."""
     prefix = "webhook" if "webhook-signature" in headers else "svix"
     delivery_id, timestamp, signatures = (
         headers.get(f"{prefix}-{name}", "") for name in ("id", "timestamp", "signature")
     )
-    _match((sign(secret, delivery_id, timestamp, body),), signatures.split())
-    return delivery_id or digest(body), _seconds(timestamp)
+    _require_match((sign(secret, delivery_id, timestamp, body),), signatures.split())
+    return delivery_id or digest(body), _parse_timestamp(timestamp)
 
 
-def _stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
+def _verify_stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
     """Verify a Stripe signature of the timestamp and body. The delivery's id is the event's ``id`` in the body."""
     # The header has the form "t=TIMESTAMP,v1=SIGNATURE", possibly with several v1 entries.
     parts = [part.partition("=") for part in headers.get("stripe-signature", "").split(",")]
     timestamp = next((value for name, _, value in parts if name.strip() == "t"), "")
     expected = hmac.new(secret.encode(), f"{timestamp}.".encode() + body, hashlib.sha256).hexdigest()
-    _match((expected,), [value for name, _, value in parts if name.strip() == "v1"])
+    _require_match((expected,), [value for name, _, value in parts if name.strip() == "v1"])
     event = decode_or(as_utf8(body).decode("utf-8", "replace"), dict, {})
-    return str(event.get("id") or digest(body)), _seconds(timestamp)
+    return str(event.get("id") or digest(body)), _parse_timestamp(timestamp)
 
 
-def _github(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, None]:
+def _verify_github(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, None]:
     """Verify a GitHub signature. It covers only the body, so the body's digest is the only id that cannot be forged."""
     expected = hmac.new(secret.encode(), body, hashlib.sha256).hexdigest()
-    _match((f"sha256={expected}",), [headers.get("x-hub-signature-256", "")])
+    _require_match((f"sha256={expected}",), [headers.get("x-hub-signature-256", "")])
     return digest(body), None
 
 
 SCHEMES: dict[str, Callable[[str, Mapping[str, str], bytes], tuple[str, int | None]]] = {
-    "standard": _standard,
-    "stripe": _stripe,
-    "github": _github,
+    "standard": _verify_standard,
+    "stripe": _verify_stripe,
+    "github": _verify_github,
 }
 """The verifier of each scheme. It takes the secret, headers and body, and raises `InvalidSignatureError` on a mismatch.
 
@@ -84,12 +84,11 @@ def sign(secret: str, id: str, timestamp: str, body: bytes) -> str:
         timestamp: the Unix time of this delivery attempt, in seconds.
         body: the message's body.
     """
-    return (
-        f"v1,{base64.b64encode(hmac.digest(key_of(secret), f'{id}.{timestamp}.'.encode() + body, 'sha256')).decode()}"
-    )
+    signature = hmac.digest(decode_secret(secret), f"{id}.{timestamp}.".encode() + body, "sha256")
+    return f"v1,{base64.b64encode(signature).decode()}"
 
 
-def key_of(secret: str) -> bytes:
+def decode_secret(secret: str) -> bytes:
     """Return the HMAC key in a Standard Webhooks secret. The prefix and the base64 padding are optional.
 
     Raises:
@@ -102,11 +101,11 @@ def key_of(secret: str) -> bytes:
         raise InvalidOptionError("secret", "must be a Standard Webhooks secret in base64: whsec_...") from None
 
 
-def _match(expected: tuple[str, ...], received: list[str]) -> None:
+def _require_match(expected: tuple[str, ...], received: list[str]) -> None:
     """Raise `InvalidSignatureError` unless a received signature equals an expected one, compared in constant time."""
     if not any(hmac.compare_digest(signature.encode(), valid.encode()) for signature in received for valid in expected):
         raise InvalidSignatureError("it does not match the body and the secret" if any(received) else "it is missing")
 
 
-def _seconds(text: str) -> int:
-    return int(text) if text.isascii() and text.isdigit() and len(text) < 15 else _NEVER
+def _parse_timestamp(text: str) -> int:
+    return int(text) if text.isascii() and text.isdigit() and len(text) < 15 else _INVALID_TIMESTAMP

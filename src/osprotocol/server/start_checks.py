@@ -20,12 +20,12 @@ from osprotocol.errors import InvalidOptionError
 from osprotocol.server.app import _FIRST_SEGMENTS
 from osprotocol.server.channels.channels import Channels
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.sso.company import check_company
+from osprotocol.server.sso.single_sign_on import check_sso_settings
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
-STARLETTE_MIN = (1, 0, 1)
+MIN_STARLETTE_VERSION = (1, 0, 1)
 _PREFIX = re.compile(r"(/(?!\.\.?(/|\Z))[A-Za-z0-9_.~-]+)*")
 """A URL path such as ``/tools/ops``, or an empty path. The segments ``.`` and ``..`` are not allowed."""
 _HOST_ENTRY = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(:[0-9]{1,5})?\Z")
@@ -51,12 +51,12 @@ async def check_start(settings: ServerSettings, services: Services, paths: Seque
     for option, limit in (("--streams", settings.streams), ("--streams-per-person", settings.streams_per_person)):
         if type(limit) is not int or limit < 0:
             raise InvalidOptionError(option, f"must be a number of live streams, such as 250, not {limit!r}")
-    warnings = _check_names(settings)
-    check_company(settings)
+    warnings = _check_hosts_and_url(settings)
+    check_sso_settings(settings)
     # The constructor validates the channels; the object is not needed.
     Channels(settings.channels, services)
     if not await _somebody_can_sign_in(services):
-        check_host_without_people(settings, next(iter(paths), None))
+        check_host_without_users(settings, next(iter(paths), None))
     if not is_loopback(settings.host) and urlsplit(settings.public_url or "").scheme != "https":
         warnings.append(
             f"passwords and tokens are sent unencrypted, because {settings.host} is served over http; "
@@ -68,11 +68,11 @@ async def check_start(settings: ServerSettings, services: Services, paths: Seque
             f"names itself; let it deny private and link-local addresses, because this server cannot see its result"
         )
     for path in paths:
-        warnings += _check_file(path)
+        warnings += _check_file_permissions(path)
     return warnings
 
 
-def check_host_without_people(settings: ServerSettings, path: Path | None) -> None:
+def check_host_without_users(settings: ServerSettings, path: Path | None) -> None:
     """Reject a host that other machines can reach, unless single sign-on is configured.
 
     Call this only if no user can sign in yet.
@@ -98,11 +98,11 @@ def check_starlette(installed: str) -> None:
     """Reject versions of Starlette in which a forged Host header can bypass permissions.
 
     Raises:
-        InvalidOptionError: the installed version is older than `STARLETTE_MIN`.
+        InvalidOptionError: the installed version is older than `MIN_STARLETTE_VERSION`.
     """
     numbers = tuple(int(part) for part in re.findall(r"\d+", installed)[:3])
-    if numbers < STARLETTE_MIN:
-        minimum = ".".join(map(str, STARLETTE_MIN))
+    if numbers < MIN_STARLETTE_VERSION:
+        minimum = ".".join(map(str, MIN_STARLETTE_VERSION))
         raise InvalidOptionError(
             "starlette",
             f"version {installed} has a security hole (a forged Host header can bypass permissions); "
@@ -124,7 +124,7 @@ async def _somebody_can_sign_in(services: Services) -> bool:
     )
 
 
-def _check_names(settings: ServerSettings) -> list[str]:
+def _check_hosts_and_url(settings: ServerSettings) -> list[str]:
     """Validate ``--allow-host`` and ``--public-url``, and return warnings."""
     for name in settings.allow_hosts:
         if not _HOST_ENTRY.match(name):
@@ -161,7 +161,7 @@ def _check_prefix(prefix: str) -> None:
         raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
 
 
-def _check_file(path: Path) -> list[str]:
+def _check_file_permissions(path: Path) -> list[str]:
     """Reject a database file that every user of the machine can open, and return a warning if only some others can.
 
     Reading the file reveals inputs, results and the key that signs CSRF tokens. Writing it gives full control.

@@ -31,16 +31,16 @@ from osprotocol.client import Client
 from osprotocol.connect import _test_hosts, connect_hooked
 from osprotocol.engine import Engine, Listener
 from osprotocol.protocol.run import RunOptions
-from osprotocol.testing._connected import call_on_loop, can_adopt
-from osprotocol.testing._engine_calls import READS, WRITES, post
+from osprotocol.testing._engine_calls import READ_METHODS, WRITE_METHODS, post
+from osprotocol.testing._existing_clients import call_on_loop, can_adopt
 from osprotocol.testing._guest_time import GuestClock, GuestWaits
-from osprotocol.testing._resting import Member, RestingClock
+from osprotocol.testing._resting import EngineMonitor, RestingClock
 from osprotocol.testing.client import FOR_GOOD_MS, VirtualClient
 from osprotocol.workflow import running
 
 T = TypeVar("T")
 
-_settled_for: ContextVar[object] = ContextVar("osprotocol_settled_for", default=None)
+_settled_task: ContextVar[object] = ContextVar("osprotocol_settled_for", default=None)
 """The asyncio task that has already settled. `TestClient` handles each request in a new task."""
 
 
@@ -64,12 +64,12 @@ class Applications:
     def __init__(self, client: VirtualClient, clock: RestingClock, test_thread: int) -> None:
         self._client, self._clock, self._test_thread = client, clock, test_thread
         self._process = os.getpid()
-        self._seeds = itertools.count(1)
+        self._id_seeds = itertools.count(1)
         self._is_adopting = self._is_closed = False
         self._opening_by_loop: dict[asyncio.AbstractEventLoop, asyncio.Task[Engine]] = {}
-        self._keepers: list[asyncio.Task[None]] = []
+        self._keepalive_tasks: list[asyncio.Task[None]] = []
         """The tasks that keep the clients of `_open_for_loop` open. Cancelling a task closes its client."""
-        clock.own.engine.callbacks.find_options = self._find_options
+        clock.fixture_engine.engine.callbacks.find_options = self._find_options
 
     @contextmanager
     def hosting(self) -> Iterator[None]:
@@ -87,7 +87,7 @@ class Applications:
     def close(self) -> None:
         """Close the clients of `_open_for_loop`, and detach the guests that outlast the fixture from its loop."""
         self._is_closed = True
-        for keeper in self._keepers:
+        for keeper in self._keepalive_tasks:
             post(keeper.get_loop(), keeper.cancel)
 
     def takes(self, path: Path | None, *, is_default: bool) -> bool:
@@ -115,32 +115,32 @@ class Applications:
         guest_client = connect_hooked(
             self._client.path,
             clock=GuestClock(clock),
-            ids=Ids(next(self._seeds)),
+            ids=Ids(next(self._id_seeds)),
             linger_ms=0 if may_block else FOR_GOOD_MS,
             durability="off",
             **settings,
         )
         engine: Any = await guest_client._open_engine()
         client._target = guest_client._target
-        clock.pending_starts.serve(engine)
+        clock.pending_starts.attach_engine(engine)
         # The guest takes over its queues from the fixture's worker, unless it executes only selected workflows or the
         # test uses Django (`clock.turns` is set). Only the fixture's worker can lend Django's connections to steps.
         takes_over = is_application and settings["worker"] and not settings["selected"] and clock.turns is None
-        guest = Member(engine, self._client.people, engine.worker.queues if takes_over else frozenset())
+        guest = EngineMonitor(engine, self._client.people, engine.worker.queues if takes_over else frozenset())
         waits = GuestWaits(engine, clock, self._test_thread)
         engine.callbacks.find_options = self._find_options
-        engine.close = partial(self._leave, guest, waits, engine.close)
+        engine.close = partial(self._close_guest, guest, waits, engine.close)
         if is_application:
             self._settle_calls(engine, may_block=may_block)
         clock.guests.append(guest)
-        post(clock.own.loop, clock.share_work)
+        post(clock.fixture_engine.loop, clock.share_work)
         return engine  # type: ignore[no-any-return]
 
-    async def _leave(self, guest: Member, waits: GuestWaits, close: Callable[[], Awaitable[None]]) -> None:
+    async def _close_guest(self, guest: EngineMonitor, waits: GuestWaits, close: Callable[[], Awaitable[None]]) -> None:
         """Replace a guest's `close`: settle, call the original `close`, and return its queues to the fixture."""
 
         async def hand_back() -> None:
-            self._clock.own.engine.catch_up()
+            self._clock.fixture_engine.engine.catch_up()
             self._clock.share_work()
 
         try:
@@ -150,7 +150,7 @@ class Applications:
             await close()
             if guest in self._clock.guests:
                 self._clock.guests.remove(guest)
-                await self._on_fixture(hand_back)
+                await self._call_on_fixture_loop(hand_back)
 
     def _find_options(self, run_id: str) -> RunOptions | None:
         """Return the options with which any engine of the test started a run; None if no engine has them.
@@ -158,7 +158,7 @@ class Applications:
         Options can hold callbacks, which exist only in memory, and a run may execute in another engine than the one
         that started it.
         """
-        members = (self._clock.own, *self._clock.guests)
+        members = (self._clock.fixture_engine, *self._clock.guests)
         return next(filter(None, (member.engine.callbacks.options_by_run.get(run_id) for member in members)), None)
 
     # ------------------------------------------------- a request finds the runs at rest
@@ -170,16 +170,16 @@ class Applications:
         """
         if may_block:
             engine.start = partial(self._start_and_settle, engine.start, engine.get)
-        for name in ("start", *WRITES, *READS):
-            setattr(engine, name, partial(self._call, getattr(engine, name), may_block and name in WRITES))
+        for name in ("start", *WRITE_METHODS, *READ_METHODS):
+            setattr(engine, name, partial(self._call, getattr(engine, name), may_block and name in WRITE_METHODS))
 
     async def _call(self, method: Callable[..., Awaitable[T]], settles_after: bool, /, *args: Any, **kwargs: Any) -> T:
         """Call an engine's method. Settle before the call if needed, and after it if `settles_after` is True."""
         # A request settles only before its first call. Otherwise a run could end between a route's start of the run and
         # the route's next action on it. Calls in the test's own thread always settle.
         task = asyncio.current_task()
-        if _settled_for.get() is not task or threading.get_ident() == self._test_thread:
-            _settled_for.set(task)
+        if _settled_task.get() is not task or threading.get_ident() == self._test_thread:
+            _settled_task.set(task)
             await self._settle()
         result = await method(*args, **kwargs)
         if settles_after:
@@ -209,12 +209,14 @@ class Applications:
             await self._clock.settle_briefly()
 
         if not _is_in_run():  # a step cannot wait for its own end
-            await self._on_fixture(settle)
+            await self._call_on_fixture_loop(settle)
 
-    async def _on_fixture(self, function: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def _call_on_fixture_loop(self, function: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Await `function()` on the fixture's loop, without the caller's context variables. Do nothing once closed."""
         if not self._is_closed:
-            await asyncio.wrap_future(Context().run(asyncio.run_coroutine_threadsafe, function(), self._clock.own.loop))
+            await asyncio.wrap_future(
+                Context().run(asyncio.run_coroutine_threadsafe, function(), self._clock.fixture_engine.loop)
+            )
 
     # ------------------------------------------------- an application without a lifespan
 
@@ -225,12 +227,14 @@ class Applications:
         awaited. Such a caller gets a client that is connected on its own loop, or else a new one.
         """
         engine, loop = current.current_engine(), asyncio.get_running_loop()
-        member = next((member for member in (self._clock.own, *self._clock.guests) if member.engine is engine), None)
+        member = next(
+            (member for member in (self._clock.fixture_engine, *self._clock.guests) if member.engine is engine), None
+        )
         if member is None or member.loop is loop:
             return engine
         if on_this_loop := [connection for connection in current.all_connected() if connection.loop is loop]:
             return on_this_loop[-1].engine
-        is_other_application = member is not self._clock.own and member.loop.is_running()
+        is_other_application = member is not self._clock.fixture_engine and member.loop.is_running()
         if is_other_application or _is_in_run():
             return engine  # the start fails, as it would outside a test
         if loop not in self._opening_by_loop:
@@ -248,27 +252,27 @@ class Applications:
 
         client = connect_hooked(self._client.path, worker=False)
         await client._open_unlisted()
-        self._keepers.append(start_task(keep()))
+        self._keepalive_tasks.append(start_task(keep()))
         return engine_of(client)
 
     # ------------------------------------------------- an application that outlasts the test
 
     @contextmanager
-    def _adopted(self, original: current.Connected) -> Iterator[None]:
+    def _adopted(self, original: current.ConnectedClient) -> Iterator[None]:
         """Replace the engine of an already connected client with a guest, for the duration of a ``with`` block."""
         client: Any = original.client
 
         async def adopt() -> None:
             # Opening the client again reaches `takes`, which accepts it because `_is_adopting` is set.
             await client._open_unlisted()
-            current.enter(client, engine_of(client), client._target)
+            current.register(client, engine_of(client), client._target)
 
         async def restore() -> None:
             engine, client._opened, client._target = engine_of(client), original.engine, original.target
             # This removes the override `close_both`, which handles an application that closes its client during the
             # test.
             del client.close
-            current.enter(client, original.engine, original.target)
+            current.register(client, original.engine, original.target)
             await engine.close()
 
         async def close_both() -> None:

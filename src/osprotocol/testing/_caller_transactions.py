@@ -62,11 +62,11 @@ class CallerTransactions:
             from osprotocol._postgres.caller.status import parameters_of, read_transaction_ids
 
             transaction_ids = await read_transaction_ids(connection)
-            transaction = self._server(parameters_of(connection)).transaction_from_ids(transaction_ids)
+            transaction = self._server_for(parameters_of(connection)).transaction_from_ids(transaction_ids)
         elif kind == "async sqlalchemy":
             # Calling an `async_scoped_session` returns its session. `run_sync` passes the underlying sync object.
             is_scoped_session = callable(connection)
-            transaction = await (connection() if is_scoped_session else connection).run_sync(self._of_sqlalchemy)
+            transaction = await (connection() if is_scoped_session else connection).run_sync(self._find_for_sqlalchemy)
         else:
             transaction = await call_as_caller(partial(self.find_blocking, connection))
         return transaction
@@ -76,12 +76,12 @@ class CallerTransactions:
         kind = kind_of(connection)
         reject_async(kind)
         if kind == "sqlalchemy":
-            return self._of_sqlalchemy(connection)
+            return self._find_for_sqlalchemy(connection)
         if kind == "django":
-            return self._of_django(connection)
-        return self._on_server(connection, connection)
+            return self._find_for_django(connection)
+        return self._follow_on_server(connection, connection)
 
-    def _of_sqlalchemy(self, session_or_connection: Any) -> CallerTransaction:
+    def _find_for_sqlalchemy(self, session_or_connection: Any) -> CallerTransaction:
         """Return the current transaction of a sync SQLAlchemy session or connection."""
         from osprotocol.testing._with_sqlalchemy import ObservedTransaction, connection_of, parameters_in_url
 
@@ -91,17 +91,17 @@ class CallerTransactions:
             return ObservedTransaction(connection, test_session, self._cleanups)
         driver_connection = connection.connection.driver_connection
         is_psycopg = hasattr(driver_connection, "info")
-        return self._on_server(connection, driver_connection if is_psycopg else parameters_in_url(connection))
+        return self._follow_on_server(connection, driver_connection if is_psycopg else parameters_in_url(connection))
 
-    def _of_django(self, connection: Any) -> CallerTransaction:
+    def _find_for_django(self, connection: Any) -> CallerTransaction:
         from osprotocol.django._test_transactions import AtomicTransaction, can_ask_server
 
         if not can_ask_server(connection):
             return AtomicTransaction(connection)
         connection.ensure_connection()
-        return self._on_server(connection, connection.connection)
+        return self._follow_on_server(connection, connection.connection)
 
-    def _on_server(self, connection: Any, parameter_source: Any) -> CallerTransaction:
+    def _follow_on_server(self, connection: Any, parameter_source: Any) -> CallerTransaction:
         """Return the current transaction of `connection` as an object that queries PostgreSQL for its status.
 
         The queries need a second connection. `parameter_source` is a dict of its parameters, or a psycopg connection
@@ -111,11 +111,11 @@ class CallerTransactions:
         from osprotocol._postgres.caller.status import parameters_of, read_transaction_ids
 
         transaction_ids = read_transaction_ids(connection)
-        return self._server(
+        return self._server_for(
             parameter_source if isinstance(parameter_source, dict) else parameters_of(parameter_source)
         ).transaction_from_ids(transaction_ids)
 
-    def _server(self, parameters: dict[str, Any]) -> CallerServer:
+    def _server_for(self, parameters: dict[str, Any]) -> CallerServer:
         """Return the shared `CallerServer` for these connection parameters, and create it on first use."""
         from osprotocol._postgres.caller.status import CallerServer
 

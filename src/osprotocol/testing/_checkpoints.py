@@ -1,9 +1,9 @@
 """Counts the checkpoints that steps save under `verify`, and simulates a crash right after a chosen one.
 
-A *trial* is one execution of the verified run (`trials.py`). The first trial counts the saves, and `Saves.cuts` chooses
-some of them as *cuts*. For each cut, `verification.py` runs a trial that crashes there, to check that the step
-continues correctly from its checkpoint. A step *saves* a checkpoint in memory, and the worker later *stores* it in the
-database.
+A *trial* is one execution of the verified run (`trials.py`). The first trial counts the saves, and
+`CheckpointTracker.cuts` chooses some of them as *cuts*. For each cut, `verification.py` runs a trial that crashes
+there, to check that the step continues correctly from its checkpoint. A step *saves* a checkpoint in memory, and the
+worker later *stores* it in the database.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from osprotocol.testing._spots import Spot
 
 
-class Cut(NamedTuple):
+class CheckpointCut(NamedTuple):
     """The save of a checkpoint after which the process crashes.
 
     Attributes:
@@ -30,7 +30,7 @@ class Cut(NamedTuple):
     number: int
 
 
-class Saves:
+class CheckpointTracker:
     """The checkpoints that the steps of one trial save.
 
     A worker stores checkpoints on a timer, in real time. Trials must be repeatable, so they store a checkpoint only
@@ -46,18 +46,18 @@ class Saves:
     """
 
     def __init__(self) -> None:
-        self.cut: Cut | None = None
+        self.cut: CheckpointCut | None = None
         self.cut_value: str | None = None
         self.count_by_spot: Counter[Spot] = Counter()
         self.on_cut: Callable[[], None] = lambda: None
         self._name_by_spot: dict[Spot, str] = {}
         self._lock = threading.Lock()
 
-    def include(self, step_name: str) -> bool:
+    def has_saves_of(self, step_name: str) -> bool:
         """Return whether a step of this name has saved a checkpoint."""
         return step_name in self._name_by_spot.values()
 
-    def cuts(self) -> list[Cut]:
+    def cuts(self) -> list[CheckpointCut]:
         """Return the first, middle and last save of each step name, taken from the call that saved most often."""
         busiest_spot_by_name: dict[str, Spot] = {}
         for spot in sorted(self.count_by_spot, key=lambda spot: (-self.count_by_spot[spot], spot)):
@@ -65,7 +65,7 @@ class Saves:
         cuts = []
         for spot in busiest_spot_by_name.values():
             count = self.count_by_spot[spot]
-            cuts += [Cut(spot, number) for number in sorted({1, (count + 1) // 2, count})]
+            cuts += [CheckpointCut(spot, number) for number in sorted({1, (count + 1) // 2, count})]
         return cuts
 
     def watch(self, spot: Spot, step: RunningStep) -> None:

@@ -1,7 +1,7 @@
 """The names of the `Engine` methods that the test tools wrap, and a way to call into another thread's loop.
 
 `_pending_starts.py` wraps these methods to store committed starts before each call, and `_applications.py` wraps them
-to wait for running steps. A new method of `Engine` that needs either belongs in `WRITES` or `READS`.
+to wait for running steps. A new method of `Engine` that needs either belongs in `WRITE_METHODS` or `READ_METHODS`.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any
 
-WRITES = ("start_many", "take_over", "execute", "send", "call", "backfill", "trigger", "set_paused")
+WRITE_METHODS = ("start_many", "take_over", "execute", "send", "call", "backfill", "trigger", "set_paused")
 """The methods of an engine that change runs, besides ``start``."""
-READS = ("get", "list_runs", "requests", "find_request", "state", "steps", "logs", "read_events", "statistics")
+READ_METHODS = ("get", "list_runs", "requests", "find_request", "state", "steps", "logs", "read_events", "statistics")
 """The methods of an engine that only read runs."""
 
 

@@ -32,7 +32,7 @@ from osprotocol.testing.stuck import _may_answer
 _POLL_S = 0.005
 _RESPONSE_S = 0.25
 """How long to wait before time skips. A route that awaits the run only in a background task has responded by then."""
-_CALLING_MODULES = ("starlette.testclient", "osprotocol._blocking.call")
+_BLOCKING_MODULES = ("starlette.testclient", "osprotocol._blocking.call")
 """The modules in which the test's thread blocks while it waits for a response or for a blocking call."""
 
 
@@ -68,11 +68,11 @@ class _GuestTimer:
         self._stopwatch = debugger.Stopwatch()
         """Measures real time, without the time spent stopped in a debugger."""
         self._is_over = False
-        post(clock.own.loop, self._arm)
+        post(clock.fixture_engine.loop, self._arm)
 
     def cancel(self) -> None:
         self._is_over = True
-        post(self._clock.own.loop, self._disarm)
+        post(self._clock.fixture_engine.loop, self._disarm)
 
     def _fire(self) -> None:
         if not self._is_over:
@@ -82,23 +82,25 @@ class _GuestTimer:
     # The methods below execute on the fixture's loop.
 
     def _arm(self) -> None:
-        self._virtual = self._clock.call_at(self._when, lambda: post(self._loop, self._fire))
-        self._real = self._clock.own.loop.call_later(self._duration_s, self._pull_clock)
+        self._virtual_timer = self._clock.call_at(self._when, lambda: post(self._loop, self._fire))
+        self._real_timer = self._clock.fixture_engine.loop.call_later(self._duration_s, self._advance_clock_if_due)
 
     def _disarm(self) -> None:
-        self._virtual.cancel()
-        self._real.cancel()
+        self._virtual_timer.cancel()
+        self._real_timer.cancel()
 
-    def _pull_clock(self) -> None:
+    def _advance_clock_if_due(self) -> None:
         """Move the virtual clock to this timer if its duration has really passed; otherwise check again later.
 
         `follows_real_time` is False after the test has moved the clock itself, until the application waits for a run.
         """
         remaining_s = self._duration_s - self._stopwatch.read()
         if self._clock.follows_real_time and remaining_s <= 0:
-            self._clock.reach(self._when)
+            self._clock.fire_timers_until(self._when)
         elif self._clock.guests:
-            self._real = self._clock.own.loop.call_later(max(remaining_s, _POLL_S), self._pull_clock)
+            self._real_timer = self._clock.fixture_engine.loop.call_later(
+                max(remaining_s, _POLL_S), self._advance_clock_if_due
+            )
 
 
 class GuestWaits:
@@ -109,12 +111,12 @@ class GuestWaits:
 
     Attributes:
         task: the task that skips time while there are waits; None before the first wait.
-        _call_by_wait: for each wait, the result of `_call_of_test` when the wait began.
+        _test_frame_by_wait: for each wait, the result of `_blocked_test_frame` when the wait began.
     """
 
     def __init__(self, engine: Any, clock: RestingClock, test_thread: int) -> None:
         self._clock, self._test_thread = clock, test_thread
-        self._call_by_wait: dict[asyncio.Future[None], FrameType | None] = {}
+        self._test_frame_by_wait: dict[asyncio.Future[None], FrameType | None] = {}
         self.task: asyncio.Task[None] | None = None
         # When `Execution` waits for a run, it calls `on_pending`, and also `on_wait` if the wait has no timeout.
         engine.notices.on_wait = self._add
@@ -153,15 +155,15 @@ class GuestWaits:
 
     def _add(self, execution: object, ended: asyncio.Future[None]) -> None:
         """Register a wait, and start skipping time. `execution` is unused; `notices.on_wait` passes it."""
-        self._call_by_wait[ended] = self._call_of_test()
-        ended.add_done_callback(self._call_by_wait.pop)
+        self._test_frame_by_wait[ended] = self._blocked_test_frame()
+        ended.add_done_callback(self._test_frame_by_wait.pop)
         if self.task is None or self.task.done():
             self.task = start_task(self._skip_time(), context=Context())
 
     async def _skip_time(self) -> None:
         """Skip from timer to timer while the test is blocked on a wait, and return when no wait is left."""
         awaited: list[asyncio.Future[None]] = []
-        while self._call_by_wait:
+        while self._test_frame_by_wait:
             before, awaited = awaited, self._awaited_by_test()
             # Skip only for a wait that two checks in a row have found, so that a route has time to respond first.
             if not awaited or set(before).isdisjoint(awaited):
@@ -173,7 +175,7 @@ class GuestWaits:
     async def _skip(self, awaited: list[asyncio.Future[None]]) -> None:
         """Jump to the next timer, on the fixture's loop, unless one of the waits has ended by then."""
         skipping = self._clock.skip(lambda: not any(ended.done() for ended in awaited))
-        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(skipping, self._clock.own.loop))
+        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(skipping, self._clock.fixture_engine.loop))
 
     def _awaited_by_test(self) -> list[asyncio.Future[None]]:
         """Return the waits that block the test; an empty list if time must not skip.
@@ -185,12 +187,12 @@ class GuestWaits:
             return []
         # An async test shares this loop. It is blocked unless one of its tasks may still act on the run.
         if threading.get_ident() == self._test_thread:
-            return [] if any(map(_may_answer, tasks)) else list(self._call_by_wait)
+            return [] if any(map(_may_answer, tasks)) else list(self._test_frame_by_wait)
         # A test in another thread is blocked only by the waits that began during its current call.
-        call = self._call_of_test()
-        return [ended for ended, began_in in self._call_by_wait.items() if call is not None and began_in is call]
+        call = self._blocked_test_frame()
+        return [ended for ended, began_in in self._test_frame_by_wait.items() if call is not None and began_in is call]
 
-    def _call_of_test(self) -> FrameType | None:
+    def _blocked_test_frame(self) -> FrameType | None:
         """Return the frame in which the test's thread waits for a response or a blocking call; None if it does not.
 
         The frame serves only to identify that call.
@@ -198,7 +200,7 @@ class GuestWaits:
         frame = sys._current_frames().get(self._test_thread)
         outermost = None
         while frame is not None:
-            if frame.f_globals.get("__name__") in _CALLING_MODULES:
+            if frame.f_globals.get("__name__") in _BLOCKING_MODULES:
                 outermost = frame
             frame = frame.f_back
         return outermost

@@ -2,7 +2,7 @@
 
 The PostgreSQL engine writes such a run in the caller's transaction. A test's runs are in a SQLite file, which that
 transaction cannot write, so the start waits in memory instead. The engine applies idempotency keys and ``when_full`` in
-the same way to both, through three methods of its store, which the SQLite store forwards to `_StoreOfEngine`.
+the same way to both, through three methods of its store, which the SQLite store forwards to `_StoreDelegate`.
 
 A held start is stored after its commit, either before the next call of an engine or by the background task `watch`. A
 start whose transaction is rolled back is never stored. `_caller_transactions.py` reports how each transaction ends.
@@ -32,7 +32,7 @@ from osprotocol.engine import Listener, Update
 from osprotocol.errors import EngineError, IdempotencyConflictError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.testing._caller_transactions import CallerTransaction, CallerTransactions
-from osprotocol.testing._engine_calls import READS, WRITES, post
+from osprotocol.testing._engine_calls import READ_METHODS, WRITE_METHODS, post
 
 T = TypeVar("T")
 
@@ -73,9 +73,9 @@ class _PendingStart:
 class PendingStarts:
     """The held starts of all engines on one test's database. The first engine that needs a start stores it.
 
-    `VirtualClient` calls `serve` for its engine, runs `watch` as a task, and finally calls `close`. `_applications.py`
-    calls `serve` for the application's engines. Those run in other threads, so `_pending` is copied before each
-    iteration.
+    `VirtualClient` calls `attach_engine` for its engine, runs `watch` as a task, and finally calls `close`.
+    `_applications.py` calls `attach_engine` for the application's engines. Those run in other threads, so `_pending` is
+    copied before each iteration.
 
     Attributes:
         may_store: returns whether `watch` may store committed starts, given the seconds that they have waited since
@@ -95,13 +95,13 @@ class PendingStarts:
         self._error_by_id: dict[str, OSProtocolError] = {}
         self._wake_watcher: Callable[[], None] = lambda: None
 
-    def serve(self, engine: Any) -> None:
+    def attach_engine(self, engine: Any) -> None:
         """Make an engine accept ``connection=``, and wrap its methods to store the committed starts first."""
-        engine.store.pending_starts = _StoreOfEngine(self, engine)
+        engine.store.pending_starts = _StoreDelegate(self, engine)
         self._lock_by_engine[engine] = asyncio.Lock()
         engine.start = partial(self._start, engine, _method_of(engine, "start"), _method_of(engine, "get"))
         engine.get = partial(self._get, _method_of(engine, "get"))
-        for name in ("start", "find", *WRITES, *READS):
+        for name in ("start", "find", *WRITE_METHODS, *READ_METHODS):
             setattr(engine, name, partial(self._call, engine, _method_of(engine, name)))
 
     def close(self) -> None:
@@ -144,7 +144,7 @@ class PendingStarts:
         # The engine must not remember the placeholder key.
         engine._key_by_id.pop(started.run_id, None)
         if listener is not None:
-            follow = partial(post, asyncio.get_running_loop(), _follow, engine, get, started.run_id, listener)
+            follow = partial(post, asyncio.get_running_loop(), _subscribe_handle, engine, get, started.run_id, listener)
             self._followers_by_id.setdefault(started.run_id, []).append(follow)
             # The start may have returned an existing run, or the run may have been stored in the meantime.
             is_stored = all(pending.start.key != started.state.key for pending in self._pending.copy())
@@ -259,7 +259,7 @@ class PendingStarts:
         async with self._lock_by_engine[engine]:
             if not (committed := self._committed()):
                 return
-            conflicts = await engine.writer.execute(partial(_store, committed))
+            conflicts = await engine.writer.execute(partial(_store_runs, committed))
             for pending in committed:
                 start = pending.start
                 if pending in conflicts:
@@ -283,7 +283,7 @@ def _method_of(engine: Any, name: str) -> Callable[..., Awaitable[Any]]:
     return earlier or (lambda *args, **kwargs: getattr(type(engine), name)(engine, *args, **kwargs))
 
 
-class _StoreOfEngine:
+class _StoreDelegate:
     """The value of a SQLite store's `pending_starts`, to which the store forwards work in a caller's transaction.
 
     `Store` in `_store/interface.py` describes the methods.
@@ -325,7 +325,7 @@ class _StoreOfEngine:
         return same_workflow[0] if same_workflow and (is_full or is_rate_exhausted) else None
 
 
-def _store(committed: list[_PendingStart], transaction: Transaction) -> list[_PendingStart]:
+def _store_runs(committed: list[_PendingStart], transaction: Transaction) -> list[_PendingStart]:
     """Store the runs that do not exist yet. Return the starts whose id belongs to a run with another input."""
     conflicts = []
     digest_by_id: dict[str, str] = {}
@@ -346,7 +346,7 @@ def _store(committed: list[_PendingStart], transaction: Transaction) -> list[_Pe
     return conflicts
 
 
-def _follow(engine: Any, get: Callable[..., Awaitable[Update]], run_id: str, listener: Listener) -> None:
+def _subscribe_handle(engine: Any, get: Callable[..., Awaitable[Update]], run_id: str, listener: Listener) -> None:
     """Subscribe a handle's `listener` to a run that has just been stored, and send it the run's state."""
 
     async def follow() -> None:

@@ -5,8 +5,8 @@ them. `VirtualClock.settle` does not wait for running steps, but `RestingClock.s
 a step.
 
 A test has the fixture's own engine, and one *guest* engine for each client that the application under test opens on its
-own event loop (`_applications.py`). Each engine is a `Member`, which the clock polls. Guests execute the runs of their
-queues whenever their loops can run, and the fixture's worker executes the rest. `blocking.py` creates the clock.
+own event loop (`_applications.py`). Each engine is a `EngineMonitor`, which the clock polls. Guests execute the runs of
+their queues whenever their loops can run, and the fixture's worker executes the rest. `blocking.py` creates the clock.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from typing import Any, NamedTuple
 from osprotocol._foundation import debugger
 from osprotocol.testing._engine_calls import post
 from osprotocol.testing._pending_starts import PendingStarts
-from osprotocol.testing.client import _Activity
-from osprotocol.testing.clock import _CALM_ROUNDS, _LOOK_S, VirtualClock
+from osprotocol.testing.client import _EngineActivity
+from osprotocol.testing.clock import _POLL_S, _QUIET_ROUNDS, VirtualClock
 from osprotocol.testing.people import People
 from osprotocol.testing.turns import Turns
 from osprotocol.workflow import find_workflow, known_workflows
@@ -44,7 +44,7 @@ Tasks that it starts inherit the value, so compare the value with the current ta
 """
 
 
-class Activity(NamedTuple):
+class ActivitySnapshot(NamedTuple):
     """What one poll found in an engine.
 
     Attributes:
@@ -58,7 +58,7 @@ class Activity(NamedTuple):
     moves: int
 
 
-class Member:
+class EngineMonitor:
     """An engine on the test's database, which the clock can poll. Create it on the engine's loop.
 
     Attributes:
@@ -68,37 +68,37 @@ class Member:
     def __init__(self, engine: Any, people: People, queues: frozenset[str] = frozenset()) -> None:
         self.engine, self.queues = engine, queues
         self.loop, self.thread = asyncio.get_running_loop(), threading.get_ident()
-        self._activity = _Activity(engine, people)
-        self._workflows = len(known_workflows())
+        self._activity = _EngineActivity(engine, people)
+        self._workflow_count = len(known_workflows())
         """How many workflows were defined at the last poll. A change makes the worker publish its workflows again."""
-        self._reply: asyncio.Future[Activity] | None = None
+        self._reply: asyncio.Future[ActivitySnapshot] | None = None
 
-    async def poll(self) -> Activity:
+    async def poll(self) -> ActivitySnapshot:
         """Make the engine read the other engines' commits, and return its activity. Call this on the fixture's loop."""
         # If the previous poll is still unanswered, wait for that reply instead of sending another poll.
         if self._reply is None or self._reply.done():
-            reply: Future[Activity] = Future()
+            reply: Future[ActivitySnapshot] = Future()
             self._reply = asyncio.wrap_future(reply)
             post(self.loop, self._catch_up, reply)
         done, _ = await asyncio.wait([self._reply], timeout=_REPLY_S)
-        return done.pop().result() if done else Activity(is_idle=True, is_quiet=False, moves=0)
+        return done.pop().result() if done else ActivitySnapshot(is_idle=True, is_quiet=False, moves=0)
 
-    def _catch_up(self, reply: Future[Activity]) -> None:
+    def _catch_up(self, reply: Future[ActivitySnapshot]) -> None:
         """On the engine's loop, read the other engines' commits and schedule the reply to a poll."""
-        self.loop.call_soon(self._report, reply, _CALM_ROUNDS)
-        before, self._workflows = self._workflows, len(known_workflows())
-        self.engine.catch_up(has_new_workflows=before != self._workflows)
+        self.loop.call_soon(self._report, reply, _QUIET_ROUNDS)
+        before, self._workflow_count = self._workflow_count, len(known_workflows())
+        self.engine.catch_up(has_new_workflows=before != self._workflow_count)
 
-    def _report(self, reply: Future[Activity], rounds: int) -> None:
+    def _report(self, reply: Future[ActivitySnapshot], rounds: int) -> None:
         """Reply to a poll after `rounds` more iterations of the loop, in which the engine can react to the commits."""
         activity = self._activity
         if rounds:
             self.loop.call_soon(self._report, reply, rounds - 1)
         else:  # Only commits count as moves, because an application may read all the time.
-            reply.set_result(Activity(activity.is_idle, activity.is_quiet, self.engine.writer.round))
+            reply.set_result(ActivitySnapshot(activity.is_idle, activity.is_quiet, self.engine.writer.round))
 
 
-class FixtureMember(Member):
+class FixtureEngineMonitor(EngineMonitor):
     """The fixture's own engine, whose worker can leave queues to the guests.
 
     It wraps the two methods with which the worker claims runs (`_engine/worker/claimer.py`).
@@ -154,14 +154,14 @@ class FixtureMember(Member):
 class RestingClock(VirtualClock):
     """A clock whose `settle` also waits for the running steps. Use it on the fixture's loop.
 
-    `_open` in `blocking.py` sets `turns`, `own` and `pending_starts` when it opens the client.
+    `_open` in `blocking.py` sets `turns`, `fixture_engine` and `pending_starts` when it opens the client.
 
     Args:
         timeout_s: returns how long, in real time, runs may take to come to rest.
 
     Attributes:
         turns: runs sync steps one at a time, so that they can share Django's connections; None without Django.
-        own: the fixture's engine.
+        fixture_engine: the fixture's engine.
         guests: the engines of the application.
         pending_starts: the starts of all these engines that wait for the commit of an application's transaction.
         follows_real_time: whether a guest's timer also fires when its duration has passed in real time.
@@ -170,12 +170,12 @@ class RestingClock(VirtualClock):
     """
 
     turns: Turns | None = None
-    own: FixtureMember
+    fixture_engine: FixtureEngineMonitor
     pending_starts: PendingStarts
 
     def __init__(self, timeout_s: Callable[[], float]) -> None:
         super().__init__(autojump=True)
-        self.guests: list[Member] = []
+        self.guests: list[EngineMonitor] = []
         self.follows_real_time = True
         self._has_slow_step = False
         self._timeout_s = timeout_s
@@ -209,20 +209,20 @@ class RestingClock(VirtualClock):
             is_late or guest.thread != test_thread for guest in self.guests.copy()
         )
 
-    def share_work(self) -> list[Member]:
+    def share_work(self) -> list[EngineMonitor]:
         """Cede queues to the guests whose loops are running and not blocked, and return those guests.
 
         Guests are preferred because steps may need resources that belong to the application's loop.
         """
         running = [guest for guest in self.guests.copy() if guest.loop.is_running()]
         active = [guest for guest in running if guest.thread not in self._calling_threads]
-        self.own.cede(frozenset(queue for guest in active for queue in guest.queues))
+        self.fixture_engine.cede(frozenset(queue for guest in active for queue in guest.queues))
         return active
 
     async def settle(self) -> None:
         """Wait until the runs rest, and raise `AssertionError` if that takes longer than the timeout."""
         stopwatch, timeout_s = debugger.Stopwatch(), self._timeout_s()
-        if not await self._rest(lambda _: stopwatch.read() > timeout_s):
+        if not await self._wait_for_rest(lambda _: stopwatch.read() > timeout_s):
             raise AssertionError(
                 f"a step is still running after {timeout_s:g} s, and each call of this test client waits for "
                 "the running steps; to control a run during a step, use 'async with testing.connect()'"
@@ -234,7 +234,9 @@ class RestingClock(VirtualClock):
         The wait is short because an application must be able to show or cancel a slow step.
         """
         stopwatch = debugger.Stopwatch()
-        return await self._rest(lambda polls: stopwatch.read() > (_BRIEF_S if polls > _BRIEF_POLLS else _BUSY_ENGINE_S))
+        return await self._wait_for_rest(
+            lambda polls: stopwatch.read() > (_BRIEF_S if polls > _BRIEF_POLLS else _BUSY_ENGINE_S)
+        )
 
     async def settle_earlier_work(self) -> bool:
         """Wait for the runs to rest before a call of the test, and return whether they do.
@@ -248,11 +250,11 @@ class RestingClock(VirtualClock):
         if self._has_slow_step:
             return await self.settle_briefly()
         stopwatch = debugger.Stopwatch()
-        is_resting = await self._rest(lambda polls: stopwatch.read() > _APPLICATION_STEP_S and polls > 0)
+        is_resting = await self._wait_for_rest(lambda polls: stopwatch.read() > _APPLICATION_STEP_S and polls > 0)
         self._has_slow_step = not is_resting
         return is_resting
 
-    async def _rest(self, gives_up: Callable[[int], bool]) -> bool:
+    async def _wait_for_rest(self, gives_up: Callable[[int], bool]) -> bool:
         """Poll until the runs rest and return True, or return False once `gives_up` returns True.
 
         `gives_up` receives the number of polls so far in which running steps were the only activity.
@@ -271,23 +273,23 @@ class RestingClock(VirtualClock):
                 previous_activities = activities
                 if not is_quiet:
                     polls += all(activity.is_idle for activity in activities) and not debugger.is_stopped()
-                    await asyncio.sleep(_LOOK_S)
+                    await asyncio.sleep(_POLL_S)
                 if gives_up(polls):
                     return False
 
-    async def _poll(self) -> list[Activity]:
+    async def _poll(self) -> list[ActivitySnapshot]:
         """Let all engines take up the work that is available, and return the activity of each."""
         self.share_work()
-        self.own.release()
-        await self.pending_starts.store_committed(self.own.engine)
+        self.fixture_engine.release()
+        await self.pending_starts.store_committed(self.fixture_engine.engine)
         if self.guests:
-            return [await member.poll() for member in (*self.share_work(), self.own)]
+            return [await member.poll() for member in (*self.share_work(), self.fixture_engine)]
         await super().settle()
-        return [Activity(self._is_idle, self._is_quiet, self._moves)]
+        return [ActivitySnapshot(self._is_idle, self._is_quiet, self._moves)]
 
-    def reach(self, instant: int) -> None:
+    def fire_timers_until(self, instant: int) -> None:
         """Fire all timers up to `instant`, moving the time to each, without waiting for the work that they cause."""
-        while self._due(instant):
+        while self._has_timer_due_by(instant):
             self._fire_next()
 
     async def skip(self, is_wanted: Callable[[], bool]) -> None:

@@ -64,7 +64,7 @@ VALUES ('set-up', 'set-up', 'stopped', 0, 0, '[]')
 
 
 @dataclass
-class Created:
+class CreationTimes:
     """What this process has asked one database to create, each with the time of the first request.
 
     Attributes:
@@ -93,7 +93,7 @@ class Created:
         return run["id"] in self.at_by_run or (asked_at is not None and asked_at <= run["created_at"])
 
 
-def read_rows(database: Any, created: Created, changed_since: int) -> Rows:
+def read_rows(database: Any, created: CreationTimes, changed_since: int) -> Rows:
     """Return the rows of the created runs and schedules, and of everything that belongs to them.
 
     Args:
@@ -105,9 +105,9 @@ def read_rows(database: Any, created: Created, changed_since: int) -> Rows:
         is_recent = f">= {created.first_at - _CLOCK_SLACK_US}"
         runs = _changed_families(select("runs", f"created_at {is_recent}"), created, changed_since)
         run_keys = [run["key"] for run in runs]
-        rows = {"runs": runs} | {table: select(table, _among("run", run_keys)) for table in _TABLES_OF_A_RUN}
+        rows = {"runs": runs} | {table: select(table, _sql_in("run", run_keys)) for table in _TABLES_OF_A_RUN}
         run_ids, taken_message_keys = {run["id"] for run in runs}, {row["message"] for row in rows["taken"]}
-        messages = select("messages", f"at {is_recent} OR {_among('key', taken_message_keys)}")
+        messages = select("messages", f"at {is_recent} OR {_sql_in('key', taken_message_keys)}")
         # Keep the messages that these runs have taken or that are addressed to them. A topic is the JSON of [name,
         # key].
         rows["messages"] = [
@@ -115,19 +115,19 @@ def read_rows(database: Any, created: Created, changed_since: int) -> Rows:
         ]
         # The holder of a large value is the key of a run, or the negated key of a message.
         holders = [*run_keys, *(-row["key"] for row in rows["messages"])]
-        rows["large_uses"] = select("large_uses", _among("holder", holders))
-        rows["large_values"] = select("large_values", _among("digest", {row["digest"] for row in rows["large_uses"]}))
-        rows["schedules"] = select("schedules", _among("name", created.at_by_schedule))
+        rows["large_uses"] = select("large_uses", _sql_in("holder", holders))
+        rows["large_values"] = select("large_values", _sql_in("digest", {row["digest"] for row in rows["large_uses"]}))
+        rows["schedules"] = select("schedules", _sql_in("name", created.at_by_schedule))
         # Copy only the limits that these runs wait for. Others may have been paused or used up by runs that are not
         # copied.
         limit_queues = {wait["line"] for wait in rows["step_waits"]}
-        rows |= {table: select(table, _among("line", limit_queues)) for table in ("step_limits", "deleted_starts")}
+        rows |= {table: select(table, _sql_in("line", limit_queues)) for table in ("step_limits", "deleted_starts")}
     for schedule in rows["schedules"]:
         _forget_older_history(schedule, created.at_by_schedule[schedule["name"]], run_ids)
     return rows
 
 
-def _changed_families(runs: list[Row], created: Created, since: int) -> list[Row]:
+def _changed_families(runs: list[Row], created: CreationTimes, since: int) -> list[Row]:
     """Return the runs of each family in which at least one run has changed since the instant `since`."""
     root_by_id = {run["id"]: run["id"] for run in runs if created.has_started(run)}
     # Each iteration adds the runs that come from a run that is already in a family.
@@ -166,7 +166,7 @@ def _forget_older_history(schedule: Row, set_at: int, run_ids: set[str]) -> None
         schedule.update(paused_at=None, paused_by=None)
 
 
-def _among(column: str, values: Iterable[int | str]) -> str:
+def _sql_in(column: str, values: Iterable[int | str]) -> str:
     """Return the SQL condition ``column IN (...)``, which both databases accept and which is false without values.
 
     `repr` is safe as quoting here, because the strings hold only digits and validated names, and so no apostrophes.
@@ -184,14 +184,14 @@ def _columns_by_table() -> dict[str, list[str]]:
         return dict(tables_of(empty))
 
 
-def _selecting(execute: Callable[[str], Iterable[Any]], prefix: str) -> Select:
+def _make_select(execute: Callable[[str], Iterable[Any]], prefix: str) -> Select:
     """Return a `Select` that runs its queries with `execute`, and puts `prefix` before the names of tables."""
 
     def select(table: str, condition: str) -> list[Row]:
         columns = _columns_by_table()[table]
         # On PostgreSQL, the column `deaths` has extra bits, which the expression `DEATHS` masks.
         selected = ", ".join(DEATHS if column == "deaths" else column for column in columns)
-        rows = execute(f"SELECT {selected} FROM {prefix}{table} WHERE {condition}")  # noqa: S608 - see `_among`
+        rows = execute(f"SELECT {selected} FROM {prefix}{table} WHERE {condition}")  # noqa: S608 - see `_sql_in`
         return [dict(zip(columns, row, strict=True)) for row in rows]
 
     return select
@@ -201,7 +201,7 @@ def _selecting(execute: Callable[[str], Iterable[Any]], prefix: str) -> Select:
 def _snapshot_of_file(path: Path) -> Iterator[Select]:
     """Yield a `Select` that reads a SQLite file in one transaction."""
     with translate_errors(path), closing(open_reader(path)) as file, file:
-        yield _selecting(file.execute, "")
+        yield _make_select(file.execute, "")
 
 
 @contextmanager
@@ -215,16 +215,16 @@ def _snapshot_of_schema(address: Any) -> Iterator[Select]:
         closing(connection.Connection(address, Queries(address.schema))) as server,
     ):
         server.begin_long(is_snapshot=True)
-        yield _selecting(lambda sql: server.execute(sql).rows, f'"{address.schema}".')
+        yield _make_select(lambda sql: server.execute(sql).rows, f'"{address.schema}".')
 
 
-def _queues_of_steps(copies: list[Rows], limits: list[Row]) -> Rows:
+def _merge_step_queues(copies: list[Rows], limits: list[Row]) -> Rows:
     """Return the rows of the step limits and of their queues, merged from all copies.
 
     No slot is taken in the result, because the steps that held slots are not running in the test.
     """
-    waits = _newest(copies, "step_waits", "run", owned_by=("runs", "key"))
-    starts = _newest(copies, "deleted_starts", "line", owned_by=("step_limits", "line"))
+    waits = _rows_from_newest_copy(copies, "step_waits", "run", owned_by=("runs", "key"))
+    starts = _rows_from_newest_copy(copies, "deleted_starts", "line", owned_by=("step_limits", "line"))
     due_limits = []
     for limit in limits:
         # A limit's row stores the front of its queue. Each copy was shifted in time separately, so another step may be
@@ -236,7 +236,7 @@ def _queues_of_steps(copies: list[Rows], limits: list[Row]) -> Rows:
     return {"step_limits": due_limits, "step_waits": waits, "deleted_starts": starts}
 
 
-def _newest(copies: list[Rows], table: str, column: str, owned_by: tuple[str, str]) -> list[Row]:
+def _rows_from_newest_copy(copies: list[Rows], table: str, column: str, owned_by: tuple[str, str]) -> list[Row]:
     """Return a table's rows, taking all rows of each owner from the last copy that contains that owner.
 
     So a row that was deleted before a later copy does not come back from an earlier copy.
@@ -258,9 +258,9 @@ def write_rows(path: Path, copies: list[Rows]) -> None:
         table: list({tuple(row[name] for name in key): row for copy in copies for row in copy[table]}.values())
         for table, key in _KEY_BY_TABLE.items()
     }
-    rows |= _queues_of_steps(copies, rows["step_limits"])
+    rows |= _merge_step_queues(copies, rows["step_limits"])
     # A checkpoint that a later copy lacks was deleted, and must not come back.
-    rows["checkpoints"] = _newest(copies, "checkpoints", "run", owned_by=("runs", "key"))
+    rows["checkpoints"] = _rows_from_newest_copy(copies, "checkpoints", "run", owned_by=("runs", "key"))
     # A message names the newest event before it, which may belong to a run that is not copied.
     last_event = max((event["id"] for event in rows["journal"]), default=0)
     rows["messages"] = [row | {"event": min(row["event"], last_event)} for row in rows["messages"]]

@@ -1,8 +1,8 @@
 """Shifts copied runs and schedules from real time to virtual time, so that their timers follow the test's clock.
 
-`_seeds.py` calls `move_to` on the rows that it has copied from a real database for a pytest fixture. Instants are
-microseconds since 1970, and occur both in columns and inside stored JSON. Values that a workflow has seen, such as that
-of ``ctx.now()``, are not changed, because a replay needs them.
+`_seeds.py` calls `shift_times_to` on the rows that it has copied from a real database for a pytest fixture. Instants
+are microseconds since 1970, and occur both in columns and inside stored JSON. Values that a workflow has seen, such as
+that of ``ctx.now()``, are not changed, because a replay needs them.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _OTHER_INSTANTS = ("at", "active_since", "cancel_deadline", "since", "reserved_u
 shifted."""
 
 
-def move_to(now: int, rows: Rows) -> None:
+def shift_times_to(now: int, rows: Rows) -> None:
     """Shift all times in `rows` in place by one duration, so that the newest event has happened at `now`.
 
     Schedules are not shifted, but begin anew at `now`.
@@ -40,10 +40,10 @@ def move_to(now: int, rows: Rows) -> None:
     for run in rows["runs"]:
         _shift_in_run(run, by_us)
     for request in rows["requests"]:
-        request["rules"] = _shifted_in(request["rules"], [escalates_at(request["rules"])], by_us)
+        request["rules"] = _shift_in_json(request["rules"], [escalates_at(request["rules"])], by_us)
     for event in rows["journal"]:
         if instants := _instants_in(event):
-            event["value"] = _shifted_in(event["value"], instants, by_us)
+            event["value"] = _shift_in_json(event["value"], instants, by_us)
         if event["type"] == STEP_QUEUED:
             event["value"] = _with_shifted_pause(event["value"], by_us)
         event["checksum"] = checksum(event["run"], [event[name] for name in Event._fields])
@@ -62,10 +62,10 @@ def _shift_in_run(run: Row, by_us: int) -> None:
     """Shift the instants inside the JSON columns of a run's row."""
     if run["retrying"] is not None:
         _epoch, since, failed_at, until, *_ = decode(run["retrying"])
-        run["retrying"] = _shifted_in(run["retrying"], [since, failed_at, until], by_us)
+        run["retrying"] = _shift_in_json(run["retrying"], [since, failed_at, until], by_us)
     if run["active_periods"] is not None:
         instants = [instant for period in decode(run["active_periods"]) for instant in period]
-        run["active_periods"] = _shifted_in(run["active_periods"], instants, by_us)
+        run["active_periods"] = _shift_in_json(run["active_periods"], instants, by_us)
 
 
 def _instants_in(event: Row) -> list[int]:
@@ -85,7 +85,7 @@ def _with_shifted_pause(value: str, by_us: int) -> str:
     )
 
 
-def _shifted_in(text: str, instants: Iterable[int | None], by_us: int) -> str:
+def _shift_in_json(text: str, instants: Iterable[int | None], by_us: int) -> str:
     """Return stored JSON with each of `instants` shifted by `by_us`. None and 0 are skipped.
 
     The digits are replaced in the text, because decoding and encoding it again could lose its type metadata.

@@ -6,7 +6,7 @@ cannot be copied whole. Instead, what the fixture creates is recorded during its
 the end of the set-up. That record and copy are the fixture's *seed*.
 
 The pytest plugin (`pytest_osprotocol`) calls `Seeds.recording` around each set-up, `Seeds.rows_for` before each test,
-and `Seeds.forget` at teardown. `blocking.py` passes the rows to `plant`.
+and `Seeds.forget` at teardown. `blocking.py` passes the rows to `insert_seeds`.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import SystemClock, from_datetime
 from osprotocol._foundation.platform import check_sqlite
 from osprotocol.errors import EngineError
-from osprotocol.testing._connected import call_on_loop, can_adopt
-from osprotocol.testing.client import _Activity
+from osprotocol.testing._existing_clients import call_on_loop, can_adopt
+from osprotocol.testing.client import _EngineActivity
 from osprotocol.testing.clock import START
 from osprotocol.testing.people import People
 
@@ -95,7 +95,7 @@ class Seeds:
         seed.creations = list(dict.fromkeys(creation for outer in used for creation in outer.creations))
         self._recording.append(seed)
         # Every engine in this process calls this listener when it is asked to create a run or a schedule.
-        previous_listener, creations.listener = creations.listener, self._note
+        previous_listener, creations.listener = creations.listener, self._record_creation
         try:
             yield seed
         finally:
@@ -130,7 +130,7 @@ class Seeds:
             if seed.database == copied_seeds[-1].database
         ]
 
-    def _note(self, writer: Any, kind: creations.CreationKind, name: str) -> None:
+    def _record_creation(self, writer: Any, kind: creations.CreationKind, name: str) -> None:
         """Add a creation to the seeds being recorded, if it is on the default database and in real time.
 
         `writer` is the writer of the engine that creates the run or schedule.
@@ -159,10 +159,10 @@ def _take_copy(seed: Seed) -> None:
     """Read a seed's rows from the default database into `seed.rows`, and shift them to the virtual start time."""
     # The two modules below load SQLite, so check first that it is usable.
     check_sqlite()
-    from osprotocol.testing._seed_rows import Created, read_rows
-    from osprotocol.testing._seed_times import move_to
+    from osprotocol.testing._seed_rows import CreationTimes, read_rows
+    from osprotocol.testing._seed_times import shift_times_to
 
-    seed.database, created = seed.creations[-1].database, Created()
+    seed.database, created = seed.creations[-1].database, CreationTimes()
     times_by_kind = {
         "run": created.at_by_run,
         "run with key": created.at_by_keyed_run,
@@ -180,12 +180,12 @@ def _take_copy(seed: Seed) -> None:
             "tests with the fixture osp lack the runs that the fixture %s has created: %s", seed.fixture, error
         )
     else:
-        move_to(from_datetime(START), seed.rows)
+        shift_times_to(from_datetime(START), seed.rows)
 
 
 async def _let_runs_rest(engine: Any) -> None:
     """Wait for the running steps, and park the waiting runs, so that no test has to execute a step again."""
-    activity, stopwatch, quiet_polls = _Activity(engine, People()), debugger.Stopwatch(), 0
+    activity, stopwatch, quiet_polls = _EngineActivity(engine, People()), debugger.Stopwatch(), 0
     while quiet_polls < _QUIET_POLLS and stopwatch.read() < _STEP_S:
         engine.catch_up()
         if activity.is_quiet:
@@ -195,7 +195,7 @@ async def _let_runs_rest(engine: Any) -> None:
         quiet_polls = quiet_polls + 1 if activity.is_quiet else 0
 
 
-async def plant(engine: Any, copies: list[Any]) -> None:
+async def insert_seeds(engine: Any, copies: list[Any]) -> None:
     """Write the rows of some seeds into an engine's new database, as if they had been there before it opened."""
     from osprotocol.testing._seed_rows import write_rows
 

@@ -9,7 +9,7 @@ from osprotocol.testing.people import People
 from osprotocol.testing.script import Message
 
 
-class Settings(NamedTuple):
+class VerifierSettings(NamedTuple):
     """The validated arguments of `Verifier`.
 
     Attributes:

@@ -4,10 +4,10 @@ It wraps the async client of `testing.connect`, which runs on an event loop in a
 during the client's calls, and each call returns when the runs *rest*: each has ended or waits for a timer or a person.
 So a test never races with a step.
 
-`_Fixture` is the entry point, and `_open` assembles the parts. A *route* (`_blocking/routes.py`) carries a blocking
-call to the loop. `_resting.py` waits for the runs, and `_applications.py` redirects the clients that the application
-under test opens. With Django, a `Lender` lends the test's database connections to steps, and `Turns` lets only one
-thread use them at a time.
+`_Fixture` is the entry point, and `_open_test_client` assembles the parts. A *route* (`_blocking/routes.py`) carries a
+blocking call to the loop. `_resting.py` waits for the runs, and `_applications.py` redirects the clients that the
+application under test opens. With Django, a `Lender` lends the test's database connections to steps, and `Turns` lets
+only one thread use them at a time.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ from osprotocol.client import Client
 from osprotocol.connect import _test_hosts
 from osprotocol.engine import Engine, callback_starters
 from osprotocol.testing._applications import Applications
-from osprotocol.testing._resting import FixtureMember, RestingClock, application_task
-from osprotocol.testing._seeds import plant
+from osprotocol.testing._resting import FixtureEngineMonitor, RestingClock, application_task
+from osprotocol.testing._seeds import insert_seeds
 from osprotocol.testing.client import VirtualClient, connect
 from osprotocol.testing.clock import VirtualClock
 from osprotocol.testing.people import People
@@ -88,12 +88,12 @@ class _TestRoute(ConnectedRoute):
         if has_turn or running.get() is not None or callback_starters.get():
             return super().call(without_turn if has_turn and waits else function)
         if waits or self._lender is None or self._lender.can_lend:
-            return super().call(lambda client: self._moving(partial(function, client), waits, thread))
+            return super().call(lambda client: self._call_and_settle(partial(function, client), waits, thread))
         # Steps cannot have Django's connections, for example inside `atomic()`. `catch_up` moves the runs afterwards.
         self._is_behind = True
         return super().call(function)
 
-    async def _moving(self, call: Callable[[], Awaitable[T]], waits: bool, thread: int) -> T:
+    async def _call_and_settle(self, call: Callable[[], Awaitable[T]], waits: bool, thread: int) -> T:
         """Await `call()` while runs may move, and wait for the runs to rest before and after it.
 
         Args:
@@ -106,8 +106,8 @@ class _TestRoute(ConnectedRoute):
             self._is_behind = False
             await self._client.people._show_open(self._client, clock)
             was_resting = await clock.settle_earlier_work()
-            # Lift the permanent hold of `_open` (True counts as 1), so that time jumps only while the test waits for a
-            # run.
+            # Lift the permanent hold of `_open_test_client` (True counts as 1), so that time jumps only while the test
+            # waits for a run.
             clock._holds -= waits
             try:
                 return await call()
@@ -132,7 +132,7 @@ class _ApplicationRoute(ConnectedRoute):
     """
 
     def __init__(self, route: _TestRoute) -> None:
-        super().__init__(route._known)
+        super().__init__(route._connected)
         self._route = route
 
     def for_start(self) -> Route:
@@ -160,11 +160,11 @@ class BlockingClock:
 
     def advance(self, duration: float | timedelta) -> None:
         """Move the time forward by seconds or a timedelta, and wait for everything that becomes due on the way."""
-        self._moving(lambda: self._clock.advance(duration))
+        self._change_time(lambda: self._clock.advance(duration))
 
     def advance_to(self, moment: datetime) -> None:
         """Move the time forward to a moment. See `advance`."""
-        self._moving(lambda: self._clock.advance_to(moment))
+        self._change_time(lambda: self._clock.advance_to(moment))
 
     def set(self, moment: datetime) -> None:
         """Set the clock, forward or back, like a change of the system time."""
@@ -172,19 +172,19 @@ class BlockingClock:
         async def change() -> None:
             self._clock.set(moment)
 
-        self._moving(change)
+        self._change_time(change)
 
     def settle(self) -> None:
         """Wait until every run is waiting for a timer or a person."""
-        self._holding(self._clock.settle)
+        self._call_without_jumps(self._clock.settle)
 
-    def _moving(self, move: Callable[[], Awaitable[None]]) -> None:
+    def _change_time(self, move: Callable[[], Awaitable[None]]) -> None:
         """Run a function that changes the time, and stop the application's timers from following real time."""
         if isinstance(self._clock, RestingClock):
             self._clock.follows_real_time = False  # The test controls the time from here on.
-        self._holding(move)
+        self._call_without_jumps(move)
 
-    def _holding(self, move: Callable[[], Awaitable[None]]) -> None:
+    def _call_without_jumps(self, move: Callable[[], Awaitable[None]]) -> None:
         """Await `move()` on the loop while runs may move, but the clock does not jump by itself."""
 
         async def call(_: Client) -> None:
@@ -237,7 +237,7 @@ class _Fixture(ExitStack):
         self._seeds = seeds
         self._test_thread, self._process = threading.get_ident(), os.getpid()
         self._opened: tuple[BlockingVirtualClient, Applications] | None = None
-        """The result of `_open`, if the application connected before `in_use`; otherwise None."""
+        """The result of `_open_test_client`, if the application connected before `in_use`; otherwise None."""
 
     def expect_application(self) -> None:
         """Redirect the clients that other fixtures of the test connect to the default database, until `in_use`."""
@@ -256,7 +256,7 @@ class _Fixture(ExitStack):
 
     async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
         """Open the test client if necessary, and return an engine on its database for the application's `client`."""
-        self._opened = self._opened or self.enter_context(_open(self._test_thread, self._seeds))
+        self._opened = self._opened or self.enter_context(_open_test_client(self._test_thread, self._seeds))
         return await self._opened[1].join(client, settings)
 
     @contextmanager
@@ -267,13 +267,15 @@ class _Fixture(ExitStack):
         """
         self._stop_expecting()
         with ExitStack() as stack:
-            client, applications = self._opened or stack.enter_context(_open(self._test_thread, self._seeds))
-            with _as_default(client.path), applications.hosting():
+            client, applications = self._opened or stack.enter_context(
+                _open_test_client(self._test_thread, self._seeds)
+            )
+            with _default_database_at(client.path), applications.hosting():
                 yield client
 
 
 @contextmanager
-def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirtualClient, Applications]]:
+def _open_test_client(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirtualClient, Applications]]:
     """Open a test client on the background loop, and yield it with the `Applications` that redirects other clients."""
     lender, clock = None, RestingClock(lambda: PATIENCE_S)
     if django_connections.is_set_up():
@@ -289,12 +291,12 @@ def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirt
         # The lifespans that run while the client opens may need a thread.
         with nullcontext() if clock.turns is None else clock.turns.opened():
             await client.open()
-        clock.own = FixtureMember(engine_of(client), client.people)
+        clock.fixture_engine = FixtureEngineMonitor(engine_of(client), client.people)
         clock.pending_starts = client._pending_starts
         clock.pending_starts.may_store = partial(clock.may_start_runs, test_thread)
         if seeds:
-            clock.own.hold()
-            await plant(clock.own.engine, list(seeds))
+            clock.fixture_engine.hold()
+            await insert_seeds(clock.fixture_engine.engine, list(seeds))
         return _TestRoute(client, clock, lender)
 
     async def close_client() -> None:
@@ -328,7 +330,7 @@ def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirt
 
 
 @contextmanager
-def _as_default(path: Path) -> Iterator[None]:
+def _default_database_at(path: Path) -> Iterator[None]:
     """Set ``OSP_URL`` for a ``with`` block, so that new clients and other processes use the test's database."""
     previous_url, os.environ["OSP_URL"] = os.environ.get("OSP_URL"), str(path)
     try:

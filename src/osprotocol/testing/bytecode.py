@@ -15,7 +15,9 @@ from typing import Any, NamedTuple
 from osprotocol._introspection.bytecode import codes_in
 from osprotocol._values.inspection.annotations import underlying_function as _function_of
 
-_CHANGING = frozenset(("append", "appendleft", "extend", "insert", "add", "update", "clear", "discard", "remove"))
+_MUTATING_METHODS = frozenset(
+    ("append", "appendleft", "extend", "insert", "add", "update", "clear", "discard", "remove")
+)
 """The methods that change a container. Calling one, as in ``seen.append(x)``, does not count as reading ``seen``."""
 _LOADS = frozenset(("LOAD_GLOBAL", "LOAD_DEREF"))
 _STORES = frozenset(("STORE_GLOBAL", "STORE_DEREF", "DELETE_GLOBAL", "DELETE_DEREF"))
@@ -62,7 +64,7 @@ def _read_uses(code: CodeType, file: str) -> tuple[tuple[Use, ...], frozenset[st
         }
         for instruction, following in itertools.pairwise(instructions):
             if instruction.opname in _LOADS | _STORES:
-                is_changing = following.opname in ("LOAD_ATTR", "LOAD_METHOD") and following.argval in _CHANGING
+                is_changing = following.opname in ("LOAD_ATTR", "LOAD_METHOD") and following.argval in _MUTATING_METHODS
                 is_read = (
                     instruction.opname in _LOADS and not is_changing and _start_of(instruction) not in store_locations
                 )

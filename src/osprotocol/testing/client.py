@@ -52,7 +52,7 @@ def _empty_database() -> bytes:
         return path.read_bytes()
 
 
-class _Activity:
+class _EngineActivity:
     """Reports to a virtual clock whether an embedded engine and its scripted people are busy.
 
     It implements `Watched` in `clock.py`.
@@ -108,7 +108,7 @@ class VirtualClient(Client):
     ) -> None:
         # Do the deferred imports here, in the test's thread, because the client may open in another.
         hooks.import_deferred()
-        super().__init__(self._open_engine_here)
+        super().__init__(self._open_test_engine)
         self.clock = clock
         self.people = people
         self.ids = ids
@@ -118,7 +118,7 @@ class VirtualClient(Client):
         self._pending_starts = PendingStarts(clock)
         self._detach: Callable[[], None] | None = None
         """Detaches this client from the clock; None while the client is not open."""
-        self._serving: list[asyncio.Task[None]] = []
+        self._background_tasks: list[asyncio.Task[None]] = []
         """The background tasks that `open` has started."""
 
     @property
@@ -127,7 +127,7 @@ class VirtualClient(Client):
         assert self._path is not None, "the client is not connected yet"
         return self._path
 
-    async def _open_engine_here(self) -> Engine:
+    async def _open_test_engine(self) -> Engine:
         """Create the temporary database if no path was given, and open the engine. `Client.open` calls this."""
         if self._path is None:
             # Windows cannot delete a database that the test itself has left open, which is no reason to fail it.
@@ -140,7 +140,7 @@ class VirtualClient(Client):
         inner = connect_hooked(self._path, purpose="test", **settings)
         engine = await inner._open_engine()
         self._target = inner._target
-        self._pending_starts.serve(engine)
+        self._pending_starts.attach_engine(engine)
         return engine
 
     async def open(self) -> Self:
@@ -153,17 +153,17 @@ class VirtualClient(Client):
                 self._folder = self._path = None
             raise
         if self._detach is None:
-            self._detach = self.clock.attach(_Activity(self._engine, self.people, self._pending_starts))
+            self._detach = self.clock.attach(_EngineActivity(self._engine, self.people, self._pending_starts))
             awaited = Awaited(self.people)
             self._engine.notices.on_wait = awaited.add
-            self._serving = [
+            self._background_tasks = [
                 start_task(self.people.serve(self, self.clock)),
                 start_task(awaited.watch()),
                 start_task(self._pending_starts.watch(self._engine)),
             ]
         return self
 
-    async def _leave(self) -> None:
+    async def _stop_test_services(self) -> None:
         """Detach from the clock and stop the background tasks, before the client closes or crashes."""
         if not self._pending_starts.is_idle:  # On PostgreSQL, a committed start would survive its process.
             await self._pending_starts.store_committed(self._engine)
@@ -171,7 +171,7 @@ class VirtualClient(Client):
         if self._detach is not None:
             self._detach()
             self._detach = None
-        serving, self._serving = self._serving, []
+        serving, self._background_tasks = self._background_tasks, []
         for task in serving:
             task.cancel()
         for task in serving:
@@ -180,7 +180,7 @@ class VirtualClient(Client):
 
     async def close(self) -> None:
         """Park all runs, and delete the database if it is temporary."""
-        await self._leave()
+        await self._stop_test_services()
         try:
             await super().close()
         finally:
@@ -195,7 +195,7 @@ class VirtualClient(Client):
         Running code is stopped. Its `finally` blocks run, but context operations do not work in them. To continue the
         runs, connect again with ``testing.connect(beside=client)``.
         """
-        await self._leave()
+        await self._stop_test_services()
         await drop(self._engine)
         await super().close()
 

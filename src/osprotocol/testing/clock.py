@@ -19,19 +19,19 @@ from typing import Protocol
 from osprotocol import _compat
 from osprotocol._foundation.clock import US_PER_MS, from_datetime, to_datetime
 from osprotocol._foundation.tasks import start_task
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 """The default start time of a virtual clock."""
 
 # After this many quiet iterations of the event loop in a row, no chain of callbacks is assumed to be left.
-_CALM_ROUNDS = 20
+_QUIET_ROUNDS = 20
 # The interval between polls in real time, and the number of polls in a row that must find no activity. Together they
 # give a step, a thread or another process time to deliver something.
-_LOOK_S = 0.001
-_CALM_LOOKS = 5
+_POLL_S = 0.001
+_QUIET_POLLS = 5
 # The number of polls if several engines share the clock. An engine sees another's commit only at its next check.
-_LOOKS_FOR_OTHERS = 90
+_QUIET_POLLS_WITH_SEVERAL_ENGINES = 90
 
 
 class Watched(Protocol):
@@ -82,13 +82,13 @@ class VirtualClock:
         self._autojump = autojump
         self._timers: list[tuple[int, int, _VirtualTimer]] = []
         """A heap of (due time, sequence number, timer). The number makes equal times fire in the order of creation."""
-        self._numbers = itertools.count()
+        self._sequence_numbers = itertools.count()
         self._watched: list[Watched] = []
-        self._engines = 0
+        self._engine_count = 0
         """How many engines are attached."""
         self._holds = 0
         """How many `hold` blocks are active. The clock jumps only while this is 0."""
-        self._jumper: asyncio.Task[None] | None = None
+        self._autojump_task: asyncio.Task[None] | None = None
 
     # ------------------------------------------------------- what an engine needs
 
@@ -102,7 +102,7 @@ class VirtualClock:
         if when <= self._now:
             asyncio.get_running_loop().call_soon(timer.fire)
         else:
-            heapq.heappush(self._timers, (when, next(self._numbers), timer))
+            heapq.heappush(self._timers, (when, next(self._sequence_numbers), timer))
         return timer
 
     def attach(self, watched: Watched, *, is_engine: bool = True) -> Callable[[], None]:
@@ -114,16 +114,16 @@ class VirtualClock:
                 engines, `settle` waits long enough for those checks.
         """
         self._watched.append(watched)
-        self._engines += is_engine
-        if self._autojump and self._jumper is None:
-            self._jumper = start_task(self._jump_when_calm())
+        self._engine_count += is_engine
+        if self._autojump and self._autojump_task is None:
+            self._autojump_task = start_task(self._jump_when_quiet())
 
         def detach() -> None:
             self._watched.remove(watched)
-            self._engines -= is_engine
-            if not self._watched and self._jumper is not None:
-                self._jumper.cancel()
-                self._jumper = None
+            self._engine_count -= is_engine
+            if not self._watched and self._autojump_task is not None:
+                self._autojump_task.cancel()
+                self._autojump_task = None
 
         return detach
 
@@ -141,7 +141,7 @@ class VirtualClock:
         Args:
             duration: seconds, or a timedelta.
         """
-        duration_ms = span_ms(duration, "advance") or 0
+        duration_ms = parse_duration_ms(duration, "advance") or 0
         await self.advance_to(to_datetime(self._now + duration_ms * US_PER_MS))
 
     async def advance_to(self, moment: datetime) -> None:
@@ -149,7 +149,7 @@ class VirtualClock:
         target = from_datetime(moment)
         with self.hold():
             await self.settle()
-            while self._due(target):
+            while self._has_timer_due_by(target):
                 self._fire_next()
                 await self.settle()
             self._now = max(self._now, target)
@@ -158,7 +158,7 @@ class VirtualClock:
         """Set the clock, forward or back, like a change of the system time."""
         self._now = from_datetime(moment)
         loop = asyncio.get_running_loop()
-        while self._due(self._now):
+        while self._has_timer_due_by(self._now):
             loop.call_soon(heapq.heappop(self._timers)[2].fire)
 
     async def settle(self) -> None:
@@ -167,15 +167,15 @@ class VirtualClock:
             # There are two ways to finish. A single quiet engine needs only some iterations of the loop, which is fast.
             # With a running step or several engines, some polls in a row, in real time, must find no activity.
             quiet_rounds = idle_polls = 0
-            while quiet_rounds < _CALM_ROUNDS:
+            while quiet_rounds < _QUIET_ROUNDS:
                 await asyncio.sleep(0)
-                if self._is_quiet and self._engines < 2:
+                if self._is_quiet and self._engine_count < 2:
                     quiet_rounds += 1
                     continue
                 quiet_rounds, previous_moves = 0, self._moves
-                await asyncio.sleep(_LOOK_S)
+                await asyncio.sleep(_POLL_S)
                 idle_polls = idle_polls + 1 if self._is_idle and self._moves == previous_moves else 0
-                if idle_polls >= (_CALM_LOOKS if self._engines < 2 else _LOOKS_FOR_OTHERS):
+                if idle_polls >= (_QUIET_POLLS if self._engine_count < 2 else _QUIET_POLLS_WITH_SEVERAL_ENGINES):
                     return
 
     @contextmanager
@@ -211,7 +211,7 @@ class VirtualClock:
         self._drop_cancelled()
         return self._timers[0][0] if self._timers else None
 
-    def _due(self, target: int) -> bool:
+    def _has_timer_due_by(self, target: int) -> bool:
         """Return whether a timer is due at or before the instant `target`."""
         return (at := self._next_at) is not None and at <= target
 
@@ -219,18 +219,18 @@ class VirtualClock:
         """Move the time to the earliest timer, and fire all timers of that instant. There must be a timer."""
         when = self._timers[0][0]
         self._now = max(self._now, when)
-        while self._due(when):
+        while self._has_timer_due_by(when):
             heapq.heappop(self._timers)[2].fire()
 
-    async def _jump_when_calm(self) -> None:
+    async def _jump_when_quiet(self) -> None:
         """Jump to the next timer whenever several polls in a row find no activity and no hold, until cancelled."""
         quiet_polls, previous_moves = 0, -1
         while True:
-            await asyncio.sleep(_LOOK_S)
+            await asyncio.sleep(_POLL_S)
             self._drop_cancelled()
             is_quiet = not self._holds and self._is_quiet and self._moves == previous_moves
             quiet_polls, previous_moves = (quiet_polls + 1 if is_quiet else 0), self._moves
-            if quiet_polls >= _CALM_LOOKS and self._timers:
+            if quiet_polls >= _QUIET_POLLS and self._timers:
                 quiet_polls = 0
                 await self._jump()
 

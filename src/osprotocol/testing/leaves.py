@@ -25,10 +25,10 @@ Leaves: TypeAlias = dict[str, str]
 ABSENT = "nothing"
 """What a message shows for a path that a value does not have."""
 
-_MOST_LEAVES = 2_000
+_MAX_LEAVES = 2_000
 """An ordered container that would raise the number of leaves above this is represented by a digest of its content."""
-_DEEPEST = 20
-_SHOWN_CHARACTERS = 160
+_MAX_DEPTH = 20
+_MAX_SHOWN_CHARACTERS = 160
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+")
 """A memory address in a default `repr`. It is removed from error messages, because it differs in every run."""
 
@@ -42,11 +42,11 @@ class _Summary(str):
 def leaves_of(value: Any, *, is_ordered: bool = True) -> Leaves:
     """Return the leaves of a value. If `is_ordered` is False, the order of items and of lines of text is ignored."""
     leaves: Leaves = {}
-    _add(leaves, "", value, is_ordered, ())
+    _add_leaves(leaves, "", value, is_ordered, ())
     return leaves
 
 
-def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancestor_ids: tuple[int, ...]) -> None:
+def _add_leaves(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancestor_ids: tuple[int, ...]) -> None:
     """Add the leaves of `value` to `leaves`, under `path`.
 
     `ancestor_ids` holds the `id` of each enclosing container, to stop at cycles and at the maximum depth.
@@ -55,7 +55,7 @@ def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancestor_ids: 
     if isinstance(value, BaseException):
         leaves[path], leaves[f"{path} (message)"] = type_name, _ADDRESS.sub("", repr(str(value)))
     elif isinstance(value, str | bytes) and not is_ordered and len(lines := value.splitlines()) > 1:
-        _add(leaves, path, lines, is_ordered, ancestor_ids)
+        _add_leaves(leaves, path, lines, is_ordered, ancestor_ids)
     elif kind == "atom":
         # Python limits the number of digits when it converts an integer to decimal, but not to hexadecimal.
         leaves[path] = hex(value) if type(value) is int and value.bit_length() > 4_096 else repr(value)
@@ -66,24 +66,24 @@ def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancestor_ids: 
     elif (
         kind not in ("sequence", "set", "mapping", "record")
         or id(value) in ancestor_ids
-        or len(ancestor_ids) > _DEEPEST
+        or len(ancestor_ids) > _MAX_DEPTH
     ):
         # The value is opaque, part of a cycle or nested too deeply, so only its type is compared.
         leaves[path] = _Summary(f"a {type_name}")
     else:
         parts = list(parts_of(value))
         leaves[path] = _Summary(f"a {type_name}" if kind == "record" else f"a {type_name} of {len(parts)}")
-        if len(leaves) + len(parts) > _MOST_LEAVES and is_ordered:
+        if len(leaves) + len(parts) > _MAX_LEAVES and is_ordered:
             leaves[f"{path} (content)"] = f"the digest {arguments_digest((value,), {})}"
             return
         if kind == "set" or (kind == "sequence" and not is_ordered):
             parts = list(
                 enumerate(
-                    sorted((part for _, part in parts), key=lambda part: _order(part, (*ancestor_ids, id(value))))
+                    sorted((part for _, part in parts), key=lambda part: _sort_key(part, (*ancestor_ids, id(value))))
                 )
             )
         for key, part in parts:
-            _add(
+            _add_leaves(
                 leaves,
                 f"{path}.{key}" if kind == "record" else f"{path}[{key!r}]",
                 part,
@@ -92,10 +92,10 @@ def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancestor_ids: 
             )
 
 
-def _order(value: Any, ancestor_ids: tuple[int, ...]) -> list[tuple[str, str]]:
+def _sort_key(value: Any, ancestor_ids: tuple[int, ...]) -> list[tuple[str, str]]:
     """Return a sort key that works for any value, to put the items of an unordered container in a fixed order."""
     leaves: Leaves = {}
-    _add(leaves, "", value, False, ancestor_ids)
+    _add_leaves(leaves, "", value, False, ancestor_ids)
     return sorted(leaves.items())
 
 
@@ -112,4 +112,4 @@ def first_difference(one: Leaves, other: Leaves) -> str | None:
 def shown(leaves: Leaves, path: str) -> str:
     """Return the text of the leaf at `path`, shortened for a message, or `ABSENT` if there is no such leaf."""
     text = leaves.get(path, ABSENT)
-    return text if len(text) <= _SHOWN_CHARACTERS else f"{text[: _SHOWN_CHARACTERS - 1]}…"
+    return text if len(text) <= _MAX_SHOWN_CHARACTERS else f"{text[: _MAX_SHOWN_CHARACTERS - 1]}…"

@@ -20,19 +20,19 @@ from osprotocol._lifecycle.interrupts import counts_as
 from osprotocol.client import Client
 from osprotocol.engine import is_for
 from osprotocol.errors import OSProtocolError, RequestNotFoundError, RunNotFoundError
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 from osprotocol.protocol.request import Request
 from osprotocol.testing.clock import VirtualClock
 
-_KINDS = {"approve": ("approval",), "reject": ("approval",), "respond": ("input", "attention")}
+_REQUEST_KINDS_BY_ACTION = {"approve": ("approval",), "reject": ("approval",), "respond": ("input", "attention")}
 """For each action, the kinds of request that it can answer."""
-_ASKING = ("request.opened", "request.changed", "request.reopened", "request.delegated", "request.escalated")
+_REQUEST_EVENTS = ("request.opened", "request.changed", "request.reopened", "request.delegated", "request.escalated")
 """The events after which a request may have a new revision, or new people who can answer it."""
 Action = Literal["approve", "reject", "respond"]
 
 
 @dataclass(slots=True)
-class _Line:
+class _ScriptedAnswer:
     """One answer in a person's script.
 
     Attributes:
@@ -40,22 +40,22 @@ class _Line:
         prompt: a substring or pattern that the request's prompt must contain; None matches any prompt.
         options: the keyword arguments for that method.
         after_ms: how long the person takes to answer, in virtual time.
-        left: how many more requests this answer applies to; None for no limit.
+        uses_left: how many more requests this answer applies to; None for no limit.
     """
 
     action: Action
     prompt: str | re.Pattern[str] | None
     options: dict[str, Any]
     after_ms: int
-    left: int | None
+    uses_left: int | None
 
-    def fits(self, request: Request) -> bool:
+    def matches(self, request: Request) -> bool:
         """Return whether this answer applies to a request and is not used up."""
-        kinds = _KINDS[self.action]
+        kinds = _REQUEST_KINDS_BY_ACTION[self.action]
         # A graph's `interrupt()` may ask for anything, so it counts as an approval only for an answer that has a
         # prompt.
         is_of_kind = counts_as(request, kinds) if self.prompt else request.kind in kinds
-        if self.left == 0 or not is_of_kind:
+        if self.uses_left == 0 or not is_of_kind:
             return False
         if isinstance(self.prompt, re.Pattern):
             return self.prompt.search(request.prompt) is not None
@@ -92,7 +92,7 @@ class Person:
         self.name = name
         self.shown: list[Request] = []
         self.given: list[Given] = []
-        self._lines: list[_Line] = []
+        self._answers: list[_ScriptedAnswer] = []
 
     def approve(
         self,
@@ -145,14 +145,16 @@ class Person:
         after: float | timedelta,
         times: int | None,
     ) -> Self:
-        self._lines.append(_Line(action, prompt, options, span_ms(after, f"{action}.after") or 0, times))
+        self._answers.append(
+            _ScriptedAnswer(action, prompt, options, parse_duration_ms(after, f"{action}.after") or 0, times)
+        )
         return self
 
-    def _line_for(self, request: Request) -> _Line | None:
+    def _take_answer_for(self, request: Request) -> _ScriptedAnswer | None:
         """Return the first scripted answer that matches a request, and count one use of it; None if none matches."""
-        answer = next((line for line in self._lines if line.fits(request)), None)
-        if answer is not None and answer.left is not None:
-            answer.left -= 1
+        answer = next((line for line in self._answers if line.matches(request)), None)
+        if answer is not None and answer.uses_left is not None:
+            answer.uses_left -= 1
         return answer
 
 
@@ -165,9 +167,9 @@ class People:
 
     def __init__(self, *persons: Person) -> None:
         self._person_by_name = {person.name: person for person in persons}
-        self._acting: set[asyncio.Task[None]] = set()
+        self._answer_tasks: set[asyncio.Task[None]] = set()
         """The tasks that are sending an answer."""
-        self._answering: list[str] = []
+        self._pending_request_ids: list[str] = []
         """The request id of each answer that is scheduled or being sent. `stuck.py` does not report those requests."""
         self._has_newcomers = False
         """Whether a person was added since the last call of `_show_open`."""
@@ -186,12 +188,12 @@ class People:
     @property
     def is_idle(self) -> bool:
         """Whether no answer is being sent. An answer that waits for its delay on the clock does not count."""
-        return not self._acting
+        return not self._answer_tasks
 
     async def serve(self, client: Client, clock: VirtualClock) -> None:
         """Show each request of a client's runs to the people who may answer it, until this task is cancelled."""
         async for event in client.events():
-            if event.type not in _ASKING:
+            if event.type not in _REQUEST_EVENTS:
                 continue
             try:
                 _, request = await client.find_request(event.data["requestId"])
@@ -214,25 +216,25 @@ class People:
             if has_seen or not await is_for(engine_of(client), request, person.name):
                 continue
             person.shown.append(request)
-            answer = person._line_for(request)
+            answer = person._take_answer_for(request)
             if answer is not None:
                 self._answer_later(clock, person, answer, request)
 
-    def _answer_later(self, clock: VirtualClock, person: Person, answer: _Line, request: Request) -> None:
+    def _answer_later(self, clock: VirtualClock, person: Person, answer: _ScriptedAnswer, request: Request) -> None:
         """Send a person's answer after its delay on the virtual clock, or at once if it has none."""
 
         def begin() -> None:
-            task = start_task(self._answer(person, answer, request))
-            self._acting.add(task)
-            task.add_done_callback(self._acting.discard)
+            task = start_task(self._send_answer(person, answer, request))
+            self._answer_tasks.add(task)
+            task.add_done_callback(self._answer_tasks.discard)
 
-        self._answering.append(request.id)
+        self._pending_request_ids.append(request.id)
         if answer.after_ms:
             clock.call_at(clock.now() + answer.after_ms * US_PER_MS, begin)
         else:
             begin()
 
-    async def _answer(self, person: Person, answer: _Line, request: Request) -> None:
+    async def _send_answer(self, person: Person, answer: _ScriptedAnswer, request: Request) -> None:
         """Send an answer, and record it in `person.given`, with the error if it was rejected."""
         error: OSProtocolError | None = None
         try:
@@ -240,5 +242,5 @@ class People:
         except OSProtocolError as rejection:
             error = rejection
         person.given.append(Given(request, answer.action, error))
-        self._answering.remove(request.id)
+        self._pending_request_ids.remove(request.id)
         self.moves += 1

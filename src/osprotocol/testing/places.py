@@ -18,16 +18,16 @@ from osprotocol._foundation.packages import PYTHON, installed_root
 
 OURS = f"{Path(__file__).parent.parent}{os.sep}"
 """The directory of the package `osprotocol`, with a trailing separator."""
-_SCRIPTS = f"{sysconfig.get_path('scripts')}{os.sep}"
+_SCRIPTS_DIRECTORY = f"{sysconfig.get_path('scripts')}{os.sep}"
 """The directory of installed commands, such as ``pytest``, which count as library code."""
-_own_packages: set[str] = set()
+_user_package_roots: set[str] = set()
 """The roots of the installed packages that count as the user's code."""
 
 
 def count_as_users(function: Callable[..., Any]) -> None:
     """Treat the package that defines a workflow's function as the user's code, even if that package is installed."""
     if root := installed_root(function.__code__.co_filename):
-        _own_packages.add(root)
+        _user_package_roots.add(root)
         owner_of.cache_clear()
 
 
@@ -36,8 +36,8 @@ def owner_of(file: str) -> Literal["user", "library", "python", "ours"]:
     """Return whose code a file is. ``ours`` is osprotocol, and any file that is not recognized is the user's."""
     if file.startswith(OURS):
         return "ours"
-    if (root := installed_root(file)) or file.startswith(_SCRIPTS):
-        return "user" if root in _own_packages else "library"
+    if (root := installed_root(file)) or file.startswith(_SCRIPTS_DIRECTORY):
+        return "user" if root in _user_package_roots else "library"
     return "python" if file.startswith((PYTHON, "<frozen ")) else "user"
 
 

@@ -24,11 +24,11 @@ from osprotocol.testing.variables import Variables, restore
 from osprotocol.testing.watching import Ending, Placed, defined_at, outcome_of
 from osprotocol.workflow import OwnCode, running
 
-_VARIES = "Move what varies into a step, or use ctx.now(), ctx.uuid() or ctx.random()."
-_REPEATS = "Every replay does that again; move it into a step."
+_NONDETERMINISM_ADVICE = "Move what varies into a step, or use ctx.now(), ctx.uuid() or ctx.random()."
+_EFFECT_ADVICE = "Every replay does that again; move it into a step."
 
 
-class _Replayed(ReplayCheck, Placed):
+class _EndingReplay(ReplayCheck, Placed):
     """A replay, without effects, of the events that led to one ending. Await `finish`, then read the attributes.
 
     `ReplayCheck` replays and sets `difference`, and `Placed` records the user's line for each position.
@@ -79,20 +79,20 @@ async def check_replays(trial: Trial, variables: Variables, probe: Callable[[], 
             await probe(),
             await probe(),
         )
-        problem = await _difference(trial, ending)
+        problem = await _find_replay_difference(trial, ending)
         changed = next((variable for variable, content in contents.items() if variable.differs_from(content)), None)
         if changed is not None:
             content = changed.content()
-            location = await _line_where(trial, ending, partial(changed.differs_from, content))
-            return f"{location}: workflow code changes {changed.name!r}. {_REPEATS}"
+            location = await _find_line_that_causes(trial, ending, partial(changed.differs_from, content))
+            return f"{location}: workflow code changes {changed.name!r}. {_EFFECT_ADVICE}"
         probe_after = await probe()
         path = first_difference(probe_before, probe_after) if probe_before == probe_repeated else None
         if path is not None:
             location = defined_at(ending.workflow.function)
             change = f"probe(){path} went from {shown(probe_before, path)} to {shown(probe_after, path)}"
-            return f"{location}: workflow code has an effect: in a replay without any step, {change}. {_REPEATS}"
+            return f"{location}: workflow code has an effect: in a replay without any step, {change}. {_EFFECT_ADVICE}"
         if problem is not None:
-            return f"{problem}. {_VARIES}"
+            return f"{problem}. {_NONDETERMINISM_ADVICE}"
     return await _check_without_variables(trial, variables)
 
 
@@ -102,16 +102,16 @@ async def _check_without_variables(trial: Trial, variables: Variables) -> str | 
     contents = {variable: variable.content() for variable in shared_variables}
     for ending in trial.notes.endings if shared_variables else ():
         restore({variable: variable.first for variable in shared_variables})
-        problem = await _difference(trial, ending)
+        problem = await _find_replay_difference(trial, ending)
         if problem is not None:
             return f"{problem}. {variables.describe(shared_variables, in_workflow=True)}"
     restore(contents)
     return None
 
 
-async def _difference(trial: Trial, ending: Ending) -> str | None:
+async def _find_replay_difference(trial: Trial, ending: Ending) -> str | None:
     """Replay up to one ending, and return a message on how that differs from the first pass; None if it does not."""
-    replayed, name = _Replayed(trial, ending), ending.workflow.name
+    replayed, name = _EndingReplay(trial, ending), ending.workflow.name
     await replayed.finish()
     if replayed.difference is not None:
         return f"{replayed.place_at(replayed.difference.key)}: a replay of {name} differs. {replayed.difference.text}"
@@ -121,12 +121,12 @@ async def _difference(trial: Trial, ending: Ending) -> str | None:
     if path is None:
         return None
     # A condition that never holds yields the last line executed, which is where the code returned or raised.
-    location = await _line_where(trial, ending, lambda: False)
+    location = await _find_line_that_causes(trial, ending, lambda: False)
     original_text, replayed_text = shown(ending.outcome, path), shown(replayed.ended_with, path)
     return f"{location}: the result{path} of {name} is {original_text}, but {replayed_text} in a replay"
 
 
-async def _line_where(trial: Trial, ending: Ending, has_happened: Callable[[], bool]) -> str:
+async def _find_line_that_causes(trial: Trial, ending: Ending, has_happened: Callable[[], bool]) -> str:
     """Replay with a tracer, and return the ``file:line`` of workflow code that made `has_happened()` true.
 
     If the condition never becomes true, return the last line that was executed.
@@ -145,7 +145,7 @@ async def _line_where(trial: Trial, ending: Ending, has_happened: Callable[[], b
     previous_tracer = sys.gettrace()
     sys.settrace(trace)
     try:
-        await _Replayed(trial, ending).finish()
+        await _EndingReplay(trial, ending).finish()
     finally:
         sys.settrace(previous_tracer)
     return location

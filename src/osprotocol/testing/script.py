@@ -28,8 +28,8 @@ from osprotocol._values.json import decode
 from osprotocol.client import Client
 from osprotocol.engine import is_for
 from osprotocol.errors import OSProtocolError
-from osprotocol.protocol._options import span_ms
-from osprotocol.testing.people import Given, People, Person, _Line
+from osprotocol.protocol._options import parse_duration_ms
+from osprotocol.testing.people import Given, People, Person, _ScriptedAnswer
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +52,7 @@ class Message:
     def __post_init__(self) -> None:
         # Both calls only validate, so that a mistake raises where the message is written.
         message_of(self.name, self.value, self.key or "", None, None)
-        span_ms(self.after, "Message.after")
+        parse_duration_ms(self.after, "Message.after")
 
 
 class Script:
@@ -61,19 +61,23 @@ class Script:
     Attributes:
         persons: copies of the scripted people.
         unsent: the messages that have not been sent, each with the earliest instant for sending it, in that order.
-        _answers: the scheduled answers, as a heap of (due time, sequence number, function that sends the answer).
+        _scheduled_answers: the scheduled answers, as a heap of (due time, sequence number, function that sends the
+            answer).
     """
 
     def __init__(self, people: People, messages: Sequence[Message], now: int) -> None:
         self.persons = [_copy_of(person) for person in people._person_by_name.values()]
-        timed = [(now + (span_ms(message.after, "Message.after") or 0) * US_PER_MS, message) for message in messages]
+        timed = [
+            (now + (parse_duration_ms(message.after, "Message.after") or 0) * US_PER_MS, message)
+            for message in messages
+        ]
         self.unsent = sorted(timed, key=lambda pair: pair[0])
-        self._answers: list[tuple[int, int, Callable[[Client], Awaitable[None]]]] = []
-        self._numbers = itertools.count()
+        self._scheduled_answers: list[tuple[int, int, Callable[[Client], Awaitable[None]]]] = []
+        self._sequence_numbers = itertools.count()
 
     def next_at(self, now: int) -> int | None:
         """Return the next instant after `now` at which an answer or message becomes due; None if there is none."""
-        instants = [answer[0] for answer in self._answers] + [at for at, _ in self.unsent]
+        instants = [answer[0] for answer in self._scheduled_answers] + [at for at, _ in self.unsent]
         return min((at for at in instants if at > now), default=None)
 
     def why_open(self, request: RequestState) -> str:
@@ -114,8 +118,8 @@ class Script:
                     message_of(message.name, message.value, key, None, None)._replace(name=name)
                 )
                 return True
-        if self._answers and self._answers[0][0] <= now:
-            await heapq.heappop(self._answers)[2](client)
+        if self._scheduled_answers and self._scheduled_answers[0][0] <= now:
+            await heapq.heappop(self._scheduled_answers)[2](client)
             return True
         return False
 
@@ -127,24 +131,25 @@ class Script:
             _, request = await client.find_request(state.id)
             if await is_for(engine_of(client), request, person.name):
                 person.shown.append(request)
-                scripted_answer = person._line_for(request)
+                scripted_answer = person._take_answer_for(request)
                 if scripted_answer is not None:
                     send_answer: Callable[[Client], Awaitable[None]] = partial(
-                        _answer, person, scripted_answer, len(person.shown) - 1
+                        _send_answer, person, scripted_answer, len(person.shown) - 1
                     )
                     heapq.heappush(
-                        self._answers, (now + scripted_answer.after_ms * US_PER_MS, next(self._numbers), send_answer)
+                        self._scheduled_answers,
+                        (now + scripted_answer.after_ms * US_PER_MS, next(self._sequence_numbers), send_answer),
                     )
 
 
 def _copy_of(person: Person) -> Person:
     """Return a person with the same script, whose answers are used up independently of the original's."""
     copy = Person(person.name)
-    copy._lines = [replace(answer) for answer in person._lines]
+    copy._answers = [replace(answer) for answer in person._answers]
     return copy
 
 
-async def _answer(person: Person, answer: _Line, index: int, client: Client) -> None:
+async def _send_answer(person: Person, answer: _ScriptedAnswer, index: int, client: Client) -> None:
     """Answer the request `person.shown[index]` through `client`, and record the answer in `person.given`."""
     request = person.shown[index]
     execution = await client.get(request.run_id)

@@ -28,40 +28,40 @@ from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol.testing.places import OURS, is_written_by_user, owner_of
 from osprotocol.workflow import OwnCode, running
 
-_TIME = "use ctx.now(), or move it into a step"
-_CHANCE = "use ctx.random() or ctx.uuid(), or move it into a step"
-_EFFECT = "move it into a step"
-_FUNCTIONS: dict[Any, tuple[str, str]] = {
-    time.time: ("calls time.time()", _TIME),
-    time.time_ns: ("calls time.time_ns()", _TIME),
-    os.urandom: ("calls os.urandom()", _CHANCE),
+_TIME_ADVICE = "use ctx.now(), or move it into a step"
+_RANDOM_ADVICE = "use ctx.random() or ctx.uuid(), or move it into a step"
+_EFFECT_ADVICE = "move it into a step"
+_FORBIDDEN_FUNCTIONS: dict[Any, tuple[str, str]] = {
+    time.time: ("calls time.time()", _TIME_ADVICE),
+    time.time_ns: ("calls time.time_ns()", _TIME_ADVICE),
+    os.urandom: ("calls os.urandom()", _RANDOM_ADVICE),
     print: ("calls print()", "use ctx.log(), or move it into a step"),
 }
 """For each forbidden C function, the description of the call and the advice for the message."""
 _GENERATOR = random.random.__self__  # type: ignore[attr-defined]
 """The hidden `Random` instance behind the functions of the module `random`."""
-_WRITING = os.O_WRONLY | os.O_RDWR | os.O_APPEND | os.O_CREAT
-_EFFECTS = frozenset((
+_WRITE_FLAGS = os.O_WRONLY | os.O_RDWR | os.O_APPEND | os.O_CREAT
+_EFFECT_AUDIT_EVENTS = frozenset((
     "os.chmod", "os.link", "os.mkdir", "os.posix_spawn", "os.remove", "os.rename", "os.rmdir", "os.symlink",
     "os.system", "os.truncate", "socket.connect", "socket.sendto", "sqlite3.connect", "subprocess.Popen",
 ))  # fmt: skip
 """The audit events that stand for an effect outside the process."""
-_HARMLESS = (
+_HARMLESS_PATHS = (
     *(PYTHON + name for name in ("logging", "warnings", "_py_warnings", "asyncio", "importlib")),
     "<frozen importlib",
 )
 """Path prefixes of the standard modules that may read the time or write files on behalf of workflow code."""
-_LOGGERS = ("loguru", "structlog", "opentelemetry", "logfire", "sentry_sdk")
+_LOGGING_PACKAGES = ("loguru", "structlog", "opentelemetry", "logfire", "sentry_sdk")
 """The logging and tracing packages, whose calls are not reported either."""
-_CONVERTING = tuple(OURS + name for name in ("_values", f"_definition{os.sep}parameters", f"_text{os.sep}titles"))
+_CONVERSION_PATHS = tuple(OURS + name for name in ("_values", f"_definition{os.sep}parameters", f"_text{os.sep}titles"))
 """Path prefixes of the osprotocol code that calls validators and default factories of the user's types.
 
 What those functions do is not reported.
 """
 
-_found: ContextVar[list[str] | None] = ContextVar("osprotocol_sensed", default=None)
+_violations: ContextVar[list[str] | None] = ContextVar("osprotocol_sensed", default=None)
 """The list of the enclosing `sensing` block; None outside such a block."""
-_thread = threading.local()
+_thread_state = threading.local()
 """Per thread: `blocks` counts the active `sensing` blocks, and `before` is the profile function to restore."""
 
 
@@ -71,28 +71,28 @@ def sensing() -> Iterator[list[str]]:
 
     Only the runs of clients that are opened inside the ``with`` block are observed.
     """
-    _listen()
+    _install_audit_hook()
     violations: list[str] = []
-    token = _found.set(violations)
-    _thread.blocks = getattr(_thread, "blocks", 0) + 1
-    if _thread.blocks == 1:
-        _thread.before = sys.getprofile()
+    token = _violations.set(violations)
+    _thread_state.blocks = getattr(_thread_state, "blocks", 0) + 1
+    if _thread_state.blocks == 1:
+        _thread_state.before = sys.getprofile()
         sys.setprofile(_on_call)
     try:
         yield violations
     finally:
-        _thread.blocks -= 1
-        if not _thread.blocks:
+        _thread_state.blocks -= 1
+        if not _thread_state.blocks:
             # Before Python 3.12, cProfile installs itself as a profile object that is not callable.
-            if isinstance(_thread.before, cProfile.Profile):
-                _thread.before.enable()
+            if isinstance(_thread_state.before, cProfile.Profile):
+                _thread_state.before.enable()
             else:
-                sys.setprofile(_thread.before)
-        _found.reset(token)
+                sys.setprofile(_thread_state.before)
+        _violations.reset(token)
 
 
 @cache
-def _listen() -> None:
+def _install_audit_hook() -> None:
     sys.addaudithook(_on_audit)  # An audit hook cannot be removed, so `cache` ensures that it is added only once.
 
 
@@ -101,30 +101,30 @@ def _on_call(frame: FrameType, event: str, function: Any) -> None:
     if event == "c_call" and type(running.get()) is OwnCode:
         owner, name = getattr(function, "__self__", None), function.__name__
         if isinstance(owner, ModuleType):
-            if function in _FUNCTIONS:
-                _note(frame, *_FUNCTIONS[function])
+            if function in _FORBIDDEN_FUNCTIONS:
+                _report(frame, *_FORBIDDEN_FUNCTIONS[function])
         elif name in ("now", "utcnow", "today") and isinstance(owner, type) and issubclass(owner, date):
-            _note(frame, f"calls {owner.__name__}.{name}()", _TIME)
+            _report(frame, f"calls {owner.__name__}.{name}()", _TIME_ADVICE)
         # `Random()` without a seed calls the C method `seed` from `Random.seed(a=None)`, which seeds from the system.
         elif owner is _GENERATOR or (
             name == "seed" and isinstance(owner, random.Random) and frame.f_locals.get("a", 0) is None
         ):
-            _note(frame, f"calls random.{name}()", _CHANCE)
+            _report(frame, f"calls random.{name}()", _RANDOM_ADVICE)
         elif name in ("write", "writelines") and isinstance(owner, io.TextIOWrapper | io.BufferedWriter | io.FileIO):
-            _note(frame, "writes to a file", _EFFECT, is_effect=True)
+            _report(frame, "writes to a file", _EFFECT_ADVICE, is_effect=True)
 
 
 def _on_audit(event: str, arguments: tuple[Any, ...]) -> None:
     """Report an audit event that is an effect of workflow code."""
     if event == "open":
         # The arguments of "open" are the path, the mode and the flags.
-        if isinstance(arguments[2], int) and arguments[2] & _WRITING and type(running.get()) is OwnCode:
-            _note(sys._getframe(1), f"writes to the file {arguments[0]}", _EFFECT, is_effect=True)
-    elif event in _EFFECTS and type(running.get()) is OwnCode:
-        _note(sys._getframe(1), f"has an effect ({event})", _EFFECT, is_effect=True)
+        if isinstance(arguments[2], int) and arguments[2] & _WRITE_FLAGS and type(running.get()) is OwnCode:
+            _report(sys._getframe(1), f"writes to the file {arguments[0]}", _EFFECT_ADVICE, is_effect=True)
+    elif event in _EFFECT_AUDIT_EVENTS and type(running.get()) is OwnCode:
+        _report(sys._getframe(1), f"has an effect ({event})", _EFFECT_ADVICE, is_effect=True)
 
 
-def _note(frame: FrameType | None, action: str, advice: str, *, is_effect: bool = False) -> None:
+def _report(frame: FrameType | None, action: str, advice: str, *, is_effect: bool = False) -> None:
     """Report an action at the innermost line of the user's code that led to it, unless the action is allowed.
 
     An action is allowed in hosted code, and below logging, imports, asyncio or the conversion of values. A library may
@@ -136,13 +136,17 @@ def _note(frame: FrameType | None, action: str, advice: str, *, is_effect: bool 
         advice: what to do instead.
         is_effect: whether the action is an effect outside the process.
     """
-    violations, location = _found.get(), None
+    violations, location = _violations.get(), None
     if violations is None or hosting.get() is not None:
         return
     while frame is not None:
         file, module = frame.f_code.co_filename, str(frame.f_globals.get("__name__"))
         owner = owner_of(file)
-        if file.startswith(_HARMLESS) or file.startswith(_CONVERTING) or module.partition(".")[0] in _LOGGERS:
+        if (
+            file.startswith(_HARMLESS_PATHS)
+            or file.startswith(_CONVERSION_PATHS)
+            or module.partition(".")[0] in _LOGGING_PACKAGES
+        ):
             return
         if owner == "ours":
             break
@@ -157,6 +161,8 @@ def _note(frame: FrameType | None, action: str, advice: str, *, is_effect: bool 
         frame = frame.f_back
     if location is not None:
         consequence = (
-            "Every replay does that again" if advice not in (_TIME, _CHANCE) else "A replay gets another value"
+            "Every replay does that again"
+            if advice not in (_TIME_ADVICE, _RANDOM_ADVICE)
+            else "A replay gets another value"
         )
         violations.append(f"{location}: workflow code {action}. {consequence}; {advice}.")

@@ -19,12 +19,12 @@ from osprotocol.execution import Execution
 from osprotocol.testing.people import People
 from osprotocol.testing.places import is_written_by_user
 
-_LOOK_S = 0.25
-_PATIENCE_S = 2.0
+_POLL_S = 0.25
+_TIMEOUT_S = 2.0
 """How long, in real time, an attention request may stay unanswered before the wait fails."""
-_PATIENCE_WITH_OTHERS_S = 20.0
+_TIMEOUT_WITH_BUSY_TASKS_S = 20.0
 """The same timeout while another task of the test is busy, and so might answer."""
-_ONLY_WAITING = frozenset(("wait_for", "wait", "_wait", "__aexit__", "_wait_for_update"))
+_WAITING_FUNCTIONS = frozenset(("wait_for", "wait", "_wait", "__aexit__", "_wait_for_update"))
 """Functions of asyncio and of `_client/attend.py` in which a task only waits for other tasks or for a run."""
 
 
@@ -34,45 +34,47 @@ class Awaited:
     def __init__(self, people: People) -> None:
         self._people = people
         self._stopwatch = Stopwatch()
-        self._waits: dict[asyncio.Future[None], Execution[Any]] = {}
-        self._since: dict[tuple[str, int], float] = {}
+        self._execution_by_wait: dict[asyncio.Future[None], Execution[Any]] = {}
+        self._first_seen_by_request: dict[tuple[str, int], float] = {}
         """When each unanswered attention request was first seen, in seconds of the stopwatch, by its id and
         revision."""
 
     def add(self, execution: Execution[Any], ended: asyncio.Future[None]) -> None:
         """Register a wait for a run. `ended` is the future that the waiter awaits."""
-        self._waits[ended] = execution
+        self._execution_by_wait[ended] = execution
 
     async def watch(self) -> None:
         """Poll the awaited runs, and fail the waits for those that need attention, until this task is cancelled."""
         while True:
-            await asyncio.sleep(_LOOK_S)
-            self._waits = {ended: execution for ended, execution in self._waits.items() if not ended.done()}
+            await asyncio.sleep(_POLL_S)
+            self._execution_by_wait = {
+                ended: execution for ended, execution in self._execution_by_wait.items() if not ended.done()
+            }
             # Rebuild the times at each poll, so that requests which are no longer open are forgotten.
-            previous_since, self._since = self._since, {}
-            for ended, execution in list(self._waits.items()):
+            previous_since, self._first_seen_by_request = self._first_seen_by_request, {}
+            for ended, execution in list(self._execution_by_wait.items()):
                 with suppress(OSProtocolError):  # The run was deleted, which the waiter learns by itself.
-                    await self._look(execution, ended, previous_since)
+                    await self._check_wait(execution, ended, previous_since)
 
-    async def _look(
+    async def _check_wait(
         self, execution: Execution[Any], ended: asyncio.Future[None], previous_since: dict[tuple[str, int], float]
     ) -> None:
         """Fail one wait if its run has an attention request that has been unanswered for too long.
 
-        `previous_since` is the value of `_since` from the previous poll.
+        `previous_since` is the value of `_first_seen_by_request` from the previous poll.
         """
         if execution.status != "awaiting":
             return
         engine, now = engine_of(execution), self._stopwatch.read()
         for request in await open_requests(engine, await engine.get(execution.id)):
-            if request.kind != "attention" or request.id in self._people._answering:
+            if request.kind != "attention" or request.id in self._people._pending_request_ids:
                 continue
             key = request.id, request.revision
-            waited_s = now - self._since.setdefault(key, previous_since.get(key, now))
+            waited_s = now - self._first_seen_by_request.setdefault(key, previous_since.get(key, now))
             if (
-                waited_s >= _PATIENCE_S
+                waited_s >= _TIMEOUT_S
                 and not ended.done()
-                and (waited_s >= _PATIENCE_WITH_OTHERS_S or not any(map(_may_answer, asyncio.all_tasks())))
+                and (waited_s >= _TIMEOUT_WITH_BUSY_TASKS_S or not any(map(_may_answer, asyncio.all_tasks())))
             ):
                 problem = f"run {request.run_id} of workflow {request.workflow!r} needs attention, and nobody answers"
                 ended.set_exception(AssertionError(f"{problem}: {request.prompt}"))
@@ -100,4 +102,4 @@ def _may_answer(task: asyncio.Task[Any]) -> bool:
     waiter = getattr(task, "_fut_waiter", None)
     is_for_tasks = isinstance(waiter, asyncio.Task) or hasattr(waiter, "_children")
     is_for_run = type(awaited).__name__ == "coroutine_wrapper"  # `await execution.result`
-    return not (is_for_tasks or is_for_run or frames[-1].f_code.co_name in _ONLY_WAITING)
+    return not (is_for_tasks or is_for_run or frames[-1].f_code.co_name in _WAITING_FUNCTIONS)

@@ -1,7 +1,7 @@
 """Executes one *trial* of `verify`: one run from start to end, on its own database and clock.
 
 `verification.py` creates many trials and compares them. A `Plan` says whether the run is left alone, parked at every
-wait, or crashed once. `Trial._follow` drives the run: it waits until nothing moves, and then sends one scripted answer
+wait, or crashed once. `Trial._drive` drives the run: it waits until nothing moves, and then sends one scripted answer
 or message (`script.py`) or moves the clock. `watching.py` records the steps in the trial's `Notes`.
 
 A *process* here is one engine, and a crash has two phases. First the process is *frozen*: its commits fail and nobody
@@ -36,7 +36,7 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 from osprotocol.client import Client
 from osprotocol.errors import EngineClosedError, LimitExceededError, RunError
-from osprotocol.testing._checkpoints import Cut
+from osprotocol.testing._checkpoints import CheckpointCut
 from osprotocol.testing._spots import Spot
 from osprotocol.testing.client import FOR_GOOD_MS, drop
 from osprotocol.testing.clock import START, VirtualClock
@@ -46,12 +46,12 @@ from osprotocol.testing.script import Message, Script
 from osprotocol.testing.watching import Notes, Watched, defined_at
 from osprotocol.workflow import Workflow
 
-_CALM_ROUNDS = 20
+_QUIET_ROUNDS = 20
 """How many iterations of the event loop in a row must be quiet before the runs count as waiting."""
-_LOOK_S = 0.001
-_MOST_COMMITS = 5_000
+_POLL_S = 0.001
+_MAX_COMMITS = 5_000
 """A run that has not ended after this many commits is reported as endless."""
-_LEAST_REAL_S = 0.25
+_MIN_REAL_WAIT_S = 0.25
 """The least real time before a timer fires while a step runs, so that a busy machine causes no timeout."""
 
 
@@ -92,7 +92,7 @@ class Plan(NamedTuple):
     crash_at: Point | None = None
     loses_variables: bool = False
     only_repeats: str | None = None
-    cut: Cut | None = None
+    cut: CheckpointCut | None = None
 
 
 class Trial:
@@ -118,10 +118,10 @@ class Trial:
         on_crash: called after the crashed process has closed and before the next one opens.
         patience_s: how long, in real time, the steps that are running at the crash have to finish.
         _is_frozen: the process has crashed, and `_restart` has not replaced it yet.
-        _is_answer: the current commit holds a start or an answer, which come from outside the worker.
-        _counts: how often each event has occurred, by its `Point` with the number 0.
-        _named: the names of the steps that have completed at least once.
-        _options: the start options by run id, which hold callbacks and are carried over to the next process.
+        _is_external_commit: the current commit holds a start or an answer, which come from outside the worker.
+        _count_by_point: how often each event has occurred, by its `Point` with the number 0.
+        _completed_step_names: the names of the steps that have completed at least once.
+        _options_by_run: the start options by run id, which hold callbacks and are carried over to the next process.
         _last_operation: the marker after which the writer commits nothing more, for a crash at a checkpoint.
     """
 
@@ -143,11 +143,11 @@ class Trial:
         self.path = path
         self._clock = VirtualClock(START + timedelta(milliseconds=1_001 * number))
         self._ids = Ids(number)
-        self._is_frozen = self._is_answer = False
-        self._counts: Counter[Point] = Counter()
-        self._named: set[str | None] = set()
+        self._is_frozen = self._is_external_commit = False
+        self._count_by_point: Counter[Point] = Counter()
+        self._completed_step_names: set[str | None] = set()
         self._crash_at = plan.crash_at
-        self._options: dict[str, Any] = {}
+        self._options_by_run: dict[str, Any] = {}
         self._client: Client | None = None
         self._last_operation: Operation | None = None
         notes.saves.cut, notes.saves.on_cut = plan.cut, self._crash_after_queued
@@ -155,11 +155,11 @@ class Trial:
     async def run(self, run: Run[Any], people: People, messages: Sequence[Message]) -> None:
         """Start the run, and drive it until it ends or nothing can move it any more."""
         self.script = Script(people, messages, self._clock.now())
-        await self._open()
+        await self._open_process()
         execution = await run._copy_for(self.engine).start_alone()
-        await self._follow(execution.id, run.workflow)
+        await self._drive(execution.id, run.workflow)
 
-    async def _follow(self, run_id: str, workflow: Workflow[..., Any]) -> None:
+    async def _drive(self, run_id: str, workflow: Workflow[..., Any]) -> None:
         """Drive a started run until it ends or is stuck, and set `outcome`."""
         root_key = next(key for key, state in self.states.items() if state.id == run_id)
         while self.stuck is None:
@@ -170,12 +170,12 @@ class Trial:
                 break
             elif self.notes.mismatch is not None:
                 self.stuck = self.notes.mismatch
-            elif self.commits > _MOST_COMMITS:
+            elif self.commits > _MAX_COMMITS:
                 location = defined_at(workflow.function)
                 self.stuck = (
-                    f"{location}: the run has not ended after {_MOST_COMMITS:,} commits. Verify a run that ends."
+                    f"{location}: the run has not ended after {_MAX_COMMITS:,} commits. Verify a run that ends."
                 )
-            elif not (await self._go_on() or self._jump()):
+            elif not (await self._answer_or_send() or self._jump()):
                 self.stuck = self._why_stuck(defined_at(workflow.function))
         if self.stuck is not None:
             self.outcome = {"": f"a run that does not end ({self.stuck})"}
@@ -205,10 +205,11 @@ class Trial:
 
     # ---------------------------------------------------------------- processes
 
-    async def _open(self) -> None:
+    async def _open_process(self) -> None:
         """Begin a process: open an engine on the trial's database, with hooks that observe and crash it.
 
-        For each commit, `_commit` is called first, `_before_commit` inside the transaction, and `_on_group` afterwards.
+        For each commit, `_commit` is called first, `_before_commit` inside the transaction, and `_after_commit`
+        afterwards.
         """
 
         async def open_engine() -> EmbeddedEngine:
@@ -223,10 +224,10 @@ class Trial:
             )
             engine.worker.processes.target = Target(f"sqlite:{self.path}")
             engine.worker.make_attempt = self._make_attempt
-            engine.writer._on_commit = self._on_group
+            engine.writer._on_commit = self._after_commit
             engine.store.commit = partial(self._commit, engine.store.commit)  # type: ignore[method-assign]
             engine.notices.is_silent = True
-            engine.callbacks.options_by_run.update(self._options)
+            engine.callbacks.options_by_run.update(self._options_by_run)
             try:
                 await engine.begin(worker=True, log_level=logging.CRITICAL)
             except BaseException:
@@ -241,11 +242,11 @@ class Trial:
         return Watched(self.notes, *args)
 
     def _commit(self, commit: Callable[[list[Operation]], CommitBatch], operations: list[Operation]) -> CommitBatch:
-        """Wrap the store's `commit`: drop the operations after `_last_operation`, and set `_is_answer`."""
+        """Wrap the store's `commit`: drop the operations after `_last_operation`, and set `_is_external_commit`."""
         if self._last_operation in operations:
             operations = operations[: operations.index(self._last_operation) + 1]
         # Starts and people's decisions are the operations that set `force_sync`.
-        self._is_answer = any(operation.force_sync for operation in operations)
+        self._is_external_commit = any(operation.force_sync for operation in operations)
         return commit(operations)
 
     def _crash_after_queued(self) -> None:
@@ -271,9 +272,9 @@ class Trial:
                 point = Point(
                     Spot(self.notes.runs.get(dirty_run.state.id, ""), event.position or ""), event.type, event.name, 0
                 )
-                points.append(point._replace(number=self._counts[point]))
-                self._counts[point] += 1
-        if self._is_answer:
+                points.append(point._replace(number=self._count_by_point[point]))
+                self._count_by_point[point] += 1
+        if self._is_external_commit:
             return  # Starts and answers come from another process, which does not crash.
         if self._is_frozen or self._crash_at in points:
             self._is_frozen, self._crash_at = True, None
@@ -281,12 +282,12 @@ class Trial:
         for point in points:
             # One point is enough for a commit. But the first completion of each step name gets its own, so that each
             # step is repeated in some trial even if its result lands in another commit there.
-            if point is points[0] or (point.type == "step.completed" and point.name not in self._named):
+            if point is points[0] or (point.type == "step.completed" and point.name not in self._completed_step_names):
                 self.points.append(point)
             if point.type == "step.completed":
-                self._named.add(point.name)
+                self._completed_step_names.add(point.name)
 
-    def _on_group(self, batch: CommitBatch) -> None:
+    def _after_commit(self, batch: CommitBatch) -> None:
         """Record a finished commit's states and events and notify the engine, unless the process is frozen."""
         if self._is_frozen:
             # Notify nobody of the failed commit, so that the running steps continue to their end.
@@ -306,7 +307,7 @@ class Trial:
 
     async def _restart(self) -> None:
         """Replace the crashed process with a new one, and note which steps ran without their outcomes being stored."""
-        self._options = dict(self.engine.callbacks.options_by_run)
+        self._options_by_run = dict(self.engine.callbacks.options_by_run)
         await self.close()
         recorded_spots = {
             Spot(self.notes.runs.get(self.states[key].id, ""), event.position or "")
@@ -320,7 +321,7 @@ class Trial:
             spot: call for spot, call in calls if spot not in recorded_spots and spot.run in current_run_names
         }
         self.on_crash()
-        await self._open()
+        await self._open_process()
 
     async def close(self) -> None:
         """End the current process as a crash would, without storing anything more."""
@@ -358,9 +359,9 @@ class Trial:
         work. In a frozen process, the wait ends after `patience_s`.
         """
         quiet_rounds, seen_commits, last_progress_s = 0, self.commits, monotonic_s()
-        while quiet_rounds < _CALM_ROUNDS and self.commits <= _MOST_COMMITS:
+        while quiet_rounds < _QUIET_ROUNDS and self.commits <= _MAX_COMMITS:
             quiet_rounds = quiet_rounds + 1 if self._is_quiet else 0
-            await asyncio.sleep(0 if quiet_rounds else _LOOK_S)
+            await asyncio.sleep(0 if quiet_rounds else _POLL_S)
             if self.commits != seen_commits:
                 quiet_rounds, seen_commits, last_progress_s = 0, self.commits, monotonic_s()
             waited_s, next_timer_at = monotonic_s() - last_progress_s, self._clock._next_at
@@ -369,7 +370,7 @@ class Trial:
             if (
                 not self._is_frozen
                 and next_timer_at is not None
-                and waited_s > max(_LEAST_REAL_S, (next_timer_at - self._clock.now()) / US_PER_S)
+                and waited_s > max(_MIN_REAL_WAIT_S, (next_timer_at - self._clock.now()) / US_PER_S)
             ):
                 self._clock._fire_next()
                 quiet_rounds, last_progress_s = 0, monotonic_s()
@@ -397,18 +398,18 @@ class Trial:
         # Sort by opening time, and then by spot. Comparing lengths first puts position "9" before "10".
         return sorted(requests, key=lambda pair: (pair[1].opened_at, [(len(part), part) for part in pair[0]]))
 
-    async def _go_on(self) -> bool:
+    async def _answer_or_send(self) -> bool:
         """Answer one request or send one message, and return whether there was anything to do."""
         requests = self._open_requests()
         for spot, request in requests:
             is_about_step = request.kind == "attention" and request.position is not None
             # A crash does not cause the requests of a saga's rollback, so the user's script must answer those.
             if is_about_step and not is_undo_request(request):
-                await self._tell_what_happened(spot, request)
+                await self._resolve_interrupted_step(spot, request)
                 return True
         return await self.script.act(self.client, self._clock.now(), [request for _, request in requests])
 
-    async def _tell_what_happened(self, spot: Spot, request: RequestState) -> None:
+    async def _resolve_interrupted_step(self, spot: Spot, request: RequestState) -> None:
         """Answer the attention request of an interrupted `at_most_once` step, like a person who knows what happened.
 
         If the step returned before the crash, skip it with that result. Otherwise retry it. If that repeats a step that

@@ -32,12 +32,12 @@ class Turns:
         self._lent = lent
         self._loop = asyncio.get_running_loop()
         self._run_in_executor = self._loop.run_in_executor
-        self._turn = asyncio.Lock()
+        self._turn_lock = asyncio.Lock()
         self._is_open = asyncio.Event()
-        self._openers = 0
+        self._open_block_count = 0
         self._calls: set[asyncio.Task[Any]] = set()
         self.thread: int | None = None
-        vars(self._loop)["run_in_executor"] = self._queue
+        vars(self._loop)["run_in_executor"] = self._queue_call
 
     @property
     def is_idle(self) -> bool:
@@ -47,24 +47,24 @@ class Turns:
     @contextmanager
     def opened(self) -> Iterator[None]:
         """Allow queued calls to begin during a ``with`` block. Several such blocks may overlap."""
-        self._openers += 1
+        self._open_block_count += 1
         self._is_open.set()
         try:
             yield
         finally:
-            self._openers -= 1
-            if not self._openers:
+            self._open_block_count -= 1
+            if not self._open_block_count:
                 self._is_open.clear()
 
     @asynccontextmanager
     async def yielded(self) -> AsyncIterator[None]:
         """Give up the turn for an ``async with`` block, in which the thread that has it waits for other steps."""
         thread = self.thread
-        self._turn.release()
+        self._turn_lock.release()
         try:
             yield
         finally:
-            await self._turn.acquire()
+            await self._turn_lock.acquire()
             self.thread = thread
 
     def cancel(self) -> None:
@@ -76,7 +76,7 @@ class Turns:
         """Restore the loop's own `run_in_executor`."""
         del vars(self._loop)["run_in_executor"]
 
-    def _queue(self, executor: Any, function: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+    def _queue_call(self, executor: Any, function: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         """Replace `run_in_executor`: queue a call for its turn, and return a future of its result."""
         # asgiref uses this executor to call back into the thread that already has the turn, so queueing would deadlock.
         if type(executor).__name__ == "CurrentThreadExecutor":
@@ -90,14 +90,14 @@ class Turns:
             finally:
                 self.thread = None
 
-        task = start_task(self._in_turn(executor, call), self._loop)
+        task = start_task(self._execute_in_turn(executor, call), self._loop)
         self._calls.add(task)
         task.add_done_callback(self._calls.discard)
         return task
 
-    async def _in_turn(self, executor: Any, call: Callable[[], Any]) -> Any:
+    async def _execute_in_turn(self, executor: Any, call: Callable[[], Any]) -> Any:
         """Wait for the turn and for an `opened` block, then execute `call` and keep the turn until it has returned."""
-        async with self._turn:
+        async with self._turn_lock:
             await self._is_open.wait()
             running = self._run_in_executor(executor, call)
             try:

@@ -2,7 +2,7 @@
 
 `verify` simulates crashes inside one Python process, where global state would survive and hide bugs. A *variable* here
 is a name in one of the user's modules, closures or classes, or a mutable container or object that such a name leads to.
-`_Walk` finds the variables by following the names in a function's bytecode (`bytecode.py`).
+`_VariableSearch` finds the variables by following the names in a function's bytecode (`bytecode.py`).
 
 During the first trial, `watching.py` calls `Variables.add_workflow` and `Variables.watch_step`. Afterwards,
 `verification.py` and `replays.py` select the variables that carry state from a step to other code, and reset them with
@@ -30,9 +30,9 @@ from osprotocol.testing.places import owner_of
 
 _UNSET: Any = object()
 """Stands for the content of a name that is not bound."""
-_MOST_VARIABLES = 5_000
+_MAX_VARIABLES = 5_000
 """The search stops once it has found this many variables."""
-_MOST_ITEMS = 100_000
+_MAX_ITEMS = 100_000
 """A container with more items than this is not tracked."""
 
 
@@ -80,40 +80,40 @@ class Variables:
     """The variables that the workflows and steps of one verification use.
 
     Attributes:
-        _known: every variable, by the `id` of its holder and its key in that holder, which is empty for a container or
-            cell.
-        _by_user: for each function, the variables that it can reach, as an ordered set.
-        _seen: for each function, what its walks have already visited. The values keep those objects alive, so that
-            their ids are not reused.
+        _variable_by_key: every variable, by the `id` of its holder and its key in that holder, which is empty for a
+            container or cell.
+        _variables_by_function: for each function, the variables that it can reach, as an ordered set.
+        _visited_by_function: for each function, what its walks have already visited. The values keep those objects
+            alive, so that their ids are not reused.
         _workflows: the workflow functions. All other functions are steps, `reset` or `probe`.
         _outside: the variables that stand for an external system, and so survive a crash.
     """
 
     def __init__(self) -> None:
-        self._known: dict[tuple[int, str], Variable] = {}
-        self._by_user: dict[CodeType | None, dict[Variable, None]] = {}
-        self._seen: dict[CodeType | None, dict[tuple[Any, ...], Any]] = {}
+        self._variable_by_key: dict[tuple[int, str], Variable] = {}
+        self._variables_by_function: dict[CodeType | None, dict[Variable, None]] = {}
+        self._visited_by_function: dict[CodeType | None, dict[tuple[Any, ...], Any]] = {}
         self._workflows: set[CodeType | None] = set()
         self._outside: set[Variable] = set()
 
     def __iter__(self) -> Iterator[Variable]:
-        return iter(self._known.values())
+        return iter(self._variable_by_key.values())
 
     def add_outside(self, function: Callable[..., Any]) -> None:
         """Mark the variables of `function`, the user's `reset` or `probe`, as standing for an external system."""
-        self._outside.update(self._add(function))
+        self._outside.update(self._find_variables(function))
 
     def add_workflow(self, function: Callable[..., Any]) -> None:
         """Find the variables of a workflow's function. Call this before the function runs."""
         self._workflows.add(code_of(function))
-        self._add(function)
+        self._find_variables(function)
 
     def watch_step(self, function: Callable[..., Any], name: str) -> Callable[[bool], None]:
         """Record the content of a step's variables before a try, and return a function to call after the try.
 
         That function takes whether the try failed, and marks the step as a writer of each variable that has changed.
         """
-        before = {variable: variable.content() for variable in self._add(function)}
+        before = {variable: variable.content() for variable in self._find_variables(function)}
 
         def ended(has_failed: bool) -> None:
             for variable, content in before.items():
@@ -160,16 +160,19 @@ class Variables:
         advice = "A crash loses it: return the value from the step, and pass it on as an argument."
         return f"State is passed through a global variable: {'; '.join(sentences)}. {advice}"
 
-    def _add(self, function: Callable[..., Any]) -> dict[Variable, None]:
+    def _find_variables(self, function: Callable[..., Any]) -> dict[Variable, None]:
         """Search for the variables that a function can reach, and return all that have been found for it so far."""
         code = code_of(function)
-        reachable, seen = self._by_user.setdefault(code, {}), self._seen.setdefault(code, {})
-        walk = _Walk(self._known, code, reachable, seen, code not in self._workflows)
-        walk.begin(function)
-        return walk.found
+        reachable, seen = (
+            self._variables_by_function.setdefault(code, {}),
+            self._visited_by_function.setdefault(code, {}),
+        )
+        walk = _VariableSearch(self._variable_by_key, code, reachable, seen, code not in self._workflows)
+        walk.search(function)
+        return walk.reachable
 
 
-class _Walk:
+class _VariableSearch:
     """A breadth-first search for the variables that one function can reach through the user's code.
 
     Each entry of the queue `_pending` is a tuple whose parts the methods pass on under these names:
@@ -197,19 +200,19 @@ class _Walk:
         enters_steps: bool,
     ) -> None:
         self._enters_steps = enters_steps
-        self._known = variable_by_key
-        self._user = user
-        self.found = reachable
+        self._variable_by_key = variable_by_key
+        self._function_code = user
+        self.reachable = reachable
         self._seen = seen
         self._pending: deque[tuple[Any, str, str | None, frozenset[str]]] = deque()
 
-    def begin(self, function: Any) -> None:
+    def search(self, function: Any) -> None:
         """Run the search from `function` until the queue is empty or the limit of variables is reached."""
         code = code_of(function)
         place = None if code is None else f"{code.co_filename}:{code.co_firstlineno}"
         names = frozenset(("__call__", *(() if code is None else uses_of(code)[1])))
         self._pending.append((function, "self", place, names))
-        while self._pending and len(self._known) < _MOST_VARIABLES:
+        while self._pending and len(self._variable_by_key) < _MAX_VARIABLES:
             value, name, place, names = self._pending.popleft()
             # An object is visited once as read and once as only changed. Modules and classes are visited every time,
             # because other code may mention other attributes.
@@ -222,26 +225,30 @@ class _Walk:
         """Record `value` if it is a mutable container, and queue the objects that it leads to."""
         value_type = type(value)
         if value_type is FunctionType:
-            self._function(value)
+            self._visit_function(value)
         elif value_type in (MethodType, BuiltinMethodType):
             self._pending += ((part, name, place, names) for part in (getattr(value, "__func__", None), value.__self__))
         elif issubclass(value_type, partial):
             self._pending += ((part, name, place, names) for part in (value.func, value.args, value.keywords))
         elif issubclass(value_type, ModuleType | type):
-            self._namespace(value, place, names)
+            self._visit_namespace(value, place, names)
         elif issubclass(value_type, dict | list | set | deque):
-            if len(value) <= _MOST_ITEMS:
-                self._note(value, "", name, place, names, partial(_items_of, value), partial(_fill, value))
+            if len(value) <= _MAX_ITEMS:
+                self._add_variable(
+                    value, "", name, place, names, partial(_items_of, value), partial(_fill_container, value)
+                )
         elif issubclass(value_type, tuple):
-            self._pending += ((part, name, place, names) for part in value[:_MOST_VARIABLES])
-        elif issubclass(value_type, SimpleNamespace) or _is_users(value_type):
+            self._pending += ((part, name, place, names) for part in value[:_MAX_VARIABLES])
+        elif issubclass(value_type, SimpleNamespace) or _is_user_defined(value_type):
             self._pending.append((value_type, name, place, names | {"__call__"}))
             self._pending.append((getattr(value, "__dict__", None), name, place, names))
-            for slot in (member for base in value_type.__mro__ if _is_users(base) for member in vars(base).values()):
+            for slot in (
+                member for base in value_type.__mro__ if _is_user_defined(base) for member in vars(base).values()
+            ):
                 if inspect.ismemberdescriptor(slot):
-                    self._attribute(value, slot.__name__, f"{name}.{slot.__name__}", place, names)
+                    self._add_attribute(value, slot.__name__, f"{name}.{slot.__name__}", place, names)
 
-    def _function(self, function: FunctionType) -> None:
+    def _visit_function(self, function: FunctionType) -> None:
         """Record the globals and closure cells that a user's function mentions, and queue what it imports."""
         code = function.__code__
         # Library code is not searched, but it may be a decorator's wrapper around a function of the user.
@@ -253,30 +260,38 @@ class _Walk:
         cells = dict(zip(code.co_freevars, function.__closure__ or (), strict=True))
         for name, is_global, place in uses:
             if is_global and (name in function.__globals__ or name not in vars(builtins)):
-                self._entry(function.__globals__, name, name, place, names)
+                self._add_global(function.__globals__, name, name, place, names)
             elif not is_global and name in cells:
                 cell = cells[name]
-                self._note(cell, "", name, place, names, partial(_in_cell, cell), partial(_fill_cell, cell))
+                self._add_variable(
+                    cell, "", name, place, names, partial(_cell_content, cell), partial(_fill_cell, cell)
+                )
         definition_place = f"{code.co_filename}:{code.co_firstlineno}"
         self._pending += ((sys.modules.get(name), name, definition_place, names) for name in imports_of(code))
 
-    def _namespace(self, owner: Any, place: str | None, names: frozenset[str]) -> None:
+    def _visit_namespace(self, owner: Any, place: str | None, names: frozenset[str]) -> None:
         """Record the attributes of a user's module or class that are in `names`, and queue its methods among them.
 
         `os.environ` is the only state outside the user's code that is tracked.
         """
         if owner is os and names & {"environ", "getenv"}:
-            self._note(
-                os.environ, "", "os.environ", place, names, partial(_items_of, os.environ), partial(_fill, os.environ)
+            self._add_variable(
+                os.environ,
+                "",
+                "os.environ",
+                place,
+                names,
+                partial(_items_of, os.environ),
+                partial(_fill_container, os.environ),
             )
-        for base in filter(_is_users, owner.__mro__ if isinstance(owner, type) else (owner,)):
+        for base in filter(_is_user_defined, owner.__mro__ if isinstance(owner, type) else (owner,)):
             for name in sorted(names | {"__init__", "__post_init__"}):
                 value = vars(base).get(name, _UNSET)
                 if value is _UNSET or (id(base), name, place is None) in self._seen:
                     continue
                 self._seen[id(base), name, place is None] = base
                 if isinstance(base, ModuleType):
-                    self._entry(vars(base), name, f"{base.__name__}.{name}", place, names)
+                    self._add_global(vars(base), name, f"{base.__name__}.{name}", place, names)
                 # For a method or property, search its function, and then the class again for the names that the
                 # function uses.
                 elif hasattr(type(value), "__get__"):
@@ -285,9 +300,11 @@ class _Walk:
                     )
                     self._pending.append((base, name, place, names_in(value)))
                 else:
-                    self._attribute(base, name, f"{base.__name__}.{name}", place, names)
+                    self._add_attribute(base, name, f"{base.__name__}.{name}", place, names)
 
-    def _entry(self, namespace: dict[str, Any], key: str, name: str, place: str | None, names: frozenset[str]) -> None:
+    def _add_global(
+        self, namespace: dict[str, Any], key: str, name: str, place: str | None, names: frozenset[str]
+    ) -> None:
         """Record the global `key` of the module dictionary `namespace` as a variable."""
 
         def fill(content: list[Any]) -> None:
@@ -296,9 +313,9 @@ class _Walk:
             else:
                 namespace[key] = content[0]
 
-        self._note(namespace, key, name, place, names, lambda: [namespace.get(key, _UNSET)], fill)
+        self._add_variable(namespace, key, name, place, names, lambda: [namespace.get(key, _UNSET)], fill)
 
-    def _attribute(self, owner: Any, key: str, name: str, place: str | None, names: frozenset[str]) -> None:
+    def _add_attribute(self, owner: Any, key: str, name: str, place: str | None, names: frozenset[str]) -> None:
         """Record the attribute `key` of a class, or the slot `key` of an object, as a variable."""
 
         def fill(content: list[Any]) -> None:
@@ -307,9 +324,9 @@ class _Walk:
             else:
                 setattr(owner, key, content[0])
 
-        self._note(owner, key, name, place, names, lambda: [getattr(owner, key, _UNSET)], fill)
+        self._add_variable(owner, key, name, place, names, lambda: [getattr(owner, key, _UNSET)], fill)
 
-    def _note(
+    def _add_variable(
         self,
         holder: Any,
         key: str,
@@ -323,11 +340,11 @@ class _Walk:
 
         `key` is the variable's name within `holder`, or empty if `holder` is itself the container or cell.
         """
-        variable = self._known.get((id(holder), key))
+        variable = self._variable_by_key.get((id(holder), key))
         if variable is None:
-            variable = self._known[id(holder), key] = Variable(name, holder, content, fill, content())
-        variable.users[self._user] = variable.users.get(self._user) or place
-        self.found[variable] = None
+            variable = self._variable_by_key[id(holder), key] = Variable(name, holder, content, fill, content())
+        variable.users[self._function_code] = variable.users.get(self._function_code) or place
+        self.reachable[variable] = None
         self._pending += ((part, name, place, names) for part in content() if type(part) not in (str, int))
 
 
@@ -341,7 +358,7 @@ def restore(contents: dict[Variable, list[Any]]) -> None:
             variable.fill(content)
 
 
-def _is_users(owner: Any) -> bool:
+def _is_user_defined(owner: Any) -> bool:
     """Return whether a module or class is defined in the user's code."""
     module = owner if isinstance(owner, ModuleType) else sys.modules.get(owner.__module__)
     if module is None:
@@ -356,7 +373,7 @@ def _items_of(container: Any) -> list[Any]:
     return list(container)
 
 
-def _fill(container: Any, content: list[Any]) -> None:
+def _fill_container(container: Any, content: list[Any]) -> None:
     """Replace a container's content in place with an earlier result of `_items_of`."""
     if hasattr(container, "items"):
         wanted = dict(zip(content[::2], content[1::2], strict=True))
@@ -369,7 +386,7 @@ def _fill(container: Any, content: list[Any]) -> None:
         (container.update if isinstance(container, set) else container.extend)(content)
 
 
-def _in_cell(cell: CellType) -> list[Any]:
+def _cell_content(cell: CellType) -> list[Any]:
     with suppress(ValueError):
         return [cell.cell_contents]
     return [_UNSET]

@@ -2,8 +2,8 @@
 
 Each execution is a *trial* (`trials.py`), and a *straight* run is a trial without any disturbance. `Verification.check`
 lists the stages. What a trial shows is flattened into *leaves*, which are strings by path (`leaves.py`), and compared
-with the straight runs leaf by leaf. A `Spot` identifies a step call across trials, and a `Cut` is a checkpoint after
-which a trial crashes.
+with the straight runs leaf by leaf. A `Spot` identifies a step call across trials, and a `CheckpointCut` is a
+checkpoint after which a trial crashes.
 
 Some leaves vary by themselves: a step may return a new id each time, and threads finish in any order. So a difference
 counts only if the trial shows the same value every time that it is repeated, and no straight run ever does.
@@ -20,8 +20,8 @@ from typing import Any, NamedTuple, TypeVar
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._run import Run
 from osprotocol.errors import InvalidOptionError
-from osprotocol.testing._checkpoints import Cut
-from osprotocol.testing._settings import Settings
+from osprotocol.testing._checkpoints import CheckpointCut
+from osprotocol.testing._settings import VerifierSettings
 from osprotocol.testing._spots import Spot
 from osprotocol.testing.leaves import Leaves, _outline_of, leaves_of, shown
 from osprotocol.testing.places import count_as_users
@@ -33,11 +33,11 @@ from osprotocol.testing.watching import Notes, defined_at, key_of
 
 T = TypeVar("T")
 
-_ROUNDS = 12
+_CONFIRMATION_ROUNDS = 12
 """How often a difference must recur. A step that flips a coin passes for a difference once in 4 ** 13 trials."""
-_FURTHER_ROUNDS = 3
+_ROUNDS_AFTER_FINDING = 3
 """The smaller number of repetitions that is used after the first finding, when the test fails anyway."""
-_NOWHERE = Spot("", "")
+_NO_SPOT = Spot("", "")
 """The spot of the leaves that belong to no step."""
 _USE_KEY = "Pass current_step().idempotency_key to what it changes, or use @step(at_most_once=True)."
 _USE_KEY_OF_ITEM = (
@@ -49,37 +49,37 @@ _SAVE_AFTER_WORK = "Save a checkpoint after the work that it stands for, once th
 _KEEP_IN_CHECKPOINT = "A crash loses local variables: keep a running total or a list of results in the checkpoint."
 
 
-class _Key(NamedTuple):
+class _LeafKey(NamedTuple):
     """Identifies one leaf of what a trial shows.
 
     Attributes:
-        of: the source of the leaf: ``call`` for a step's name and arguments, ``outcome`` for what a step returned or
-            raised, ``result`` for the run's outcome, ``probe`` for what the user's probe returned, or ``list`` for an
-            item that steps appended to a global list.
-        spot: the step call, or `_NOWHERE`.
+        source: the source of the leaf: ``call`` for a step's name and arguments, ``outcome`` for what a step returned
+            or raised, ``result`` for the run's outcome, ``probe`` for what the user's probe returned, or ``list`` for
+            an item that steps appended to a global list.
+        spot: the step call, or `_NO_SPOT`.
         path: the path of the leaf within its value. For ``list``, a description of the item.
     """
 
-    of: str
+    source: str
     spot: Spot
     path: str
 
     @property
     def is_from_workflow(self) -> bool:
         """Whether the workflow's own code produces this leaf."""
-        return self.of in ("call", "result")
+        return self.source in ("call", "result")
 
     @property
     def is_visible(self) -> bool:
         """Whether a difference in this leaf shows outside the run. A step's outcome alone does not."""
-        return self.is_from_workflow or self.of == "probe"
+        return self.is_from_workflow or self.source == "probe"
 
 
 class _Sample(NamedTuple):
-    """A finished trial, and in `seen` the text of every leaf that it showed."""
+    """A finished trial, and in `text_by_key` the text of every leaf that it showed."""
 
     trial: Trial
-    seen: dict[_Key, str]
+    text_by_key: dict[_LeafKey, str]
 
     @property
     def repeated_steps(self) -> list[str]:
@@ -96,32 +96,32 @@ class Verification:
         folder: a temporary directory for the trials' databases.
 
     Attributes:
-        _number: the number of the next trial.
-        _passed: the global variables through which one step passes state to another, with their initial contents. They
-            are reset before each trial, and at a crash that loses variables.
-        _lists: the other global lists that steps change, such as a test's record of sent mails. They show the effect of
-            losing `_passed`, and are observed only if there are such variables.
-        _straight: the samples of all straight runs so far.
-        _unsafe: the finding for each step that is not safe to repeat, by step name.
+        _next_trial_number: the number of the next trial.
+        _shared_variables: the global variables through which one step passes state to another, with their initial
+            contents. They are reset before each trial, and at a crash that loses variables.
+        _observed_lists: the other global lists that steps change, such as a test's record of sent mails. They show the
+            effect of losing `_shared_variables`, and are observed only if there are such variables.
+        _straight_samples: the samples of all straight runs so far.
+        _finding_by_unsafe_step: the finding for each step that is not safe to repeat, by step name.
         _bad_checkpoints: the finding for each step call that does not continue correctly from a checkpoint.
-        _clean: the outline of what the probe returned after the last reset; None before the first.
-        _patience_s: how long the steps that are running at a crash have to finish.
+        _outline_after_reset: the outline of what the probe returned after the last reset; None before the first.
+        _step_timeout_s: how long the steps that are running at a crash have to finish.
     """
 
-    def __init__(self, settings: Settings, run: Run[Any], folder: Path) -> None:
+    def __init__(self, settings: VerifierSettings, run: Run[Any], folder: Path) -> None:
         self._settings = settings
         self._stand_ins = {key_of(step): function for step, function in settings.stand_ins.items()}
         self._run = run
         self._folder = folder
-        self._number = 0
+        self._next_trial_number = 0
         self._variables = Variables()
-        self._passed: dict[Variable, list[Any]] = {}
-        self._lists: list[Variable] = []
-        self._straight: list[_Sample] = []
-        self._unsafe: dict[str, str] = {}
+        self._shared_variables: dict[Variable, list[Any]] = {}
+        self._observed_lists: list[Variable] = []
+        self._straight_samples: list[_Sample] = []
+        self._finding_by_unsafe_step: dict[str, str] = {}
         self._bad_checkpoints: dict[Spot, str] = {}
-        self._clean: Leaves | None = None
-        self._patience_s = 1.0
+        self._outline_after_reset: Leaves | None = None
+        self._step_timeout_s = 1.0
 
     async def check(self) -> Trial:
         """Run all trials, and return the first straight run.
@@ -135,27 +135,28 @@ class Verification:
         """
         # pytest omits frames with this variable from its tracebacks.
         __tracebackhide__ = True
-        first = await self._first()
+        first = await self._run_first_trial()
         try:
-            await self._second()
+            await self._run_second_trial()
             await self._compare(Plan(is_parked=True))
-            for point in _spread(first.points, self._settings.max_crashes):
-                await self._compare(Plan(crash_at=point, loses_variables=bool(self._passed)))
-            for cut in _spread(first.notes.saves.cuts(), self._settings.max_crashes):
+            for point in _pick_evenly(first.points, self._settings.max_crashes):
+                await self._compare(Plan(crash_at=point, loses_variables=bool(self._shared_variables)))
+            for cut in _pick_evenly(first.notes.saves.cuts(), self._settings.max_crashes):
                 if cut.spot not in self._bad_checkpoints:
                     await self._check_cut(cut)
         finally:
-            restore(self._passed)
+            restore(self._shared_variables)
         advice = dict.fromkeys(
-            _USE_KEY_OF_ITEM if first.notes.saves.include(name) else _USE_KEY for name in self._unsafe
+            _USE_KEY_OF_ITEM if first.notes.saves.has_saves_of(name) else _USE_KEY
+            for name in self._finding_by_unsafe_step
         )
-        if findings := [*self._unsafe.values(), *advice, *self._bad_checkpoints.values()]:
+        if findings := [*self._finding_by_unsafe_step.values(), *advice, *self._bad_checkpoints.values()]:
             raise AssertionError("\n".join(findings))
         return first
 
     # ------------------------------------------------------------------- trials
 
-    async def _first(self) -> Trial:
+    async def _run_first_trial(self) -> Trial:
         """Run and return the first straight trial, which also finds the global variables and the crash points.
 
         Raises:
@@ -172,14 +173,16 @@ class Verification:
         try:
             with sensing() as violations:
                 await trial.run(self._run, settings.people, settings.messages)
-            self._patience_s += 2 * (monotonic_s() - began_s)
-            self._passed = {variable: variable.first for variable in variables.from_step_to_step()}
+            self._step_timeout_s += 2 * (monotonic_s() - began_s)
+            self._shared_variables = {variable: variable.first for variable in variables.from_step_to_step()}
             written = (
-                variable for variable in variables if variable.writers and self._passed and variable not in self._passed
+                variable
+                for variable in variables
+                if variable.writers and self._shared_variables and variable not in self._shared_variables
             )
-            self._lists = [variable for variable in written if isinstance(variable.holder, list)]
-            self._straight.append(
-                await self._sample(trial, {variable: len(variable.first) for variable in self._lists})
+            self._observed_lists = [variable for variable in written if isinstance(variable.holder, list)]
+            self._straight_samples.append(
+                await self._collect_sample(trial, {variable: len(variable.first) for variable in self._observed_lists})
             )
             problem = violations[0] if violations else trial.stuck or await check_replays(trial, variables, self._probe)
         finally:
@@ -188,7 +191,7 @@ class Verification:
             raise AssertionError(problem)
         return trial
 
-    async def _second(self) -> None:
+    async def _run_second_trial(self) -> None:
         """Run a second straight trial, which reveals the leaves that vary by themselves.
 
         If the first run completed and this one does not, it is tried again, because a step may be flaky.
@@ -197,10 +200,10 @@ class Verification:
             AssertionError: the run never completes again, which suggests that its steps left effects behind.
         """
         __tracebackhide__ = True
-        first = self._straight[0].trial
+        first = self._straight_samples[0].trial
         later = first
-        for _ in range(_ROUNDS):
-            later = (await self._control()).trial
+        for _ in range(_CONFIRMATION_ROUNDS):
+            later = (await self._run_straight_trial()).trial
             if first.error is not None or (later.error is None and later.stuck is None):
                 return
         raise AssertionError(
@@ -213,60 +216,60 @@ class Verification:
 
         `variables` is passed only for the first trial, which fills it.
         """
-        restore(self._passed)
+        restore(self._shared_variables)
         if self._settings.reset is not None:
-            await _called(self._settings.reset)
+            await _call_sync_or_async(self._settings.reset)
             # Compare only types and sizes, because single values such as ids may differ after each reset.
             outline = _outline_of(await self._probe())
-            if self._clean is not None and outline != self._clean:
+            if self._outline_after_reset is not None and outline != self._outline_after_reset:
                 raise InvalidOptionError("Verifier.reset", "does not undo all that the probe sees")
-            self._clean = outline
+            self._outline_after_reset = outline
         notes = Notes(self._stand_ins, variables, plan.only_repeats)
-        trial = Trial(plan, notes, self._number, self._folder / str(self._number) / "runs.db")
-        trial.patience_s = self._patience_s
+        trial = Trial(plan, notes, self._next_trial_number, self._folder / str(self._next_trial_number) / "runs.db")
+        trial.patience_s = self._step_timeout_s
         if plan.loses_variables:
-            trial.on_crash = lambda: restore(self._passed)
-        self._number += 1
+            trial.on_crash = lambda: restore(self._shared_variables)
+        self._next_trial_number += 1
         return trial
 
-    async def _try(self, plan: Plan) -> _Sample:
+    async def _run_trial(self, plan: Plan) -> _Sample:
         """Run one trial with a plan, delete its database, and return its sample."""
         trial = await self._prepare(plan)
-        lengths = {variable: len(variable.holder) for variable in self._lists}
+        lengths = {variable: len(variable.holder) for variable in self._observed_lists}
         try:
             await trial.run(self._run, self._settings.people, self._settings.messages)
         finally:
             await trial.close()
             shutil.rmtree(trial.path.parent, ignore_errors=True)
-        return await self._sample(trial, lengths)
+        return await self._collect_sample(trial, lengths)
 
-    async def _control(self) -> _Sample:
-        """Run one more straight trial, add its sample to `_straight`, and return the sample."""
-        self._straight.append(await self._try(Plan()))
-        return self._straight[-1]
+    async def _run_straight_trial(self) -> _Sample:
+        """Run one more straight trial, add its sample to `_straight_samples`, and return the sample."""
+        self._straight_samples.append(await self._run_trial(Plan()))
+        return self._straight_samples[-1]
 
     async def _probe(self) -> Leaves:
         """Return the leaves of what the user's probe returns, ignoring order; empty if there is no probe."""
         probe = self._settings.probe
-        return {} if probe is None else leaves_of(await _called(probe), is_ordered=False)
+        return {} if probe is None else leaves_of(await _call_sync_or_async(probe), is_ordered=False)
 
-    async def _sample(self, trial: Trial, lengths: dict[Variable, int]) -> _Sample:
-        """Collect the leaves of a finished trial. `lengths` has the length of each of `_lists` before the trial."""
-        seen: dict[_Key, str] = {}
+    async def _collect_sample(self, trial: Trial, lengths: dict[Variable, int]) -> _Sample:
+        """Collect the leaves of a finished trial. `lengths` are those of `_observed_lists` before the trial."""
+        seen: dict[_LeafKey, str] = {}
         for spot, call in trial.notes.calls.items():
             for source, leaves in (
                 ("call", call.arguments | {"": f"step {call.name}"}),
                 ("outcome", call.outcome or {}),
             ):
-                seen |= {_Key(source, spot, path): text for path, text in leaves.items()}
+                seen |= {_LeafKey(source, spot, path): text for path, text in leaves.items()}
         for source, leaves in (("result", trial.outcome), ("probe", await self._probe())):
-            seen |= {_Key(source, _NOWHERE, path): text for path, text in leaves.items()}
+            seen |= {_LeafKey(source, _NO_SPOT, path): text for path, text in leaves.items()}
         for variable, length in lengths.items():
             for item in variable.holder[length:]:
                 item_text = ", ".join(text for path, text in leaves_of(item).items() if not path.endswith("(type)"))
                 # The item is part of the key, so only its presence is compared, and not its index or how often it
                 # occurs.
-                seen[_Key("list", _NOWHERE, f"{variable.name!r} gets {item_text}")] = "true"
+                seen[_LeafKey("list", _NO_SPOT, f"{variable.name!r} gets {item_text}")] = "true"
         return _Sample(trial, seen)
 
     # ---------------------------------------------------------------- comparing
@@ -278,122 +281,130 @@ class Verification:
 
         1. The code no longer matches the journal, which raises.
         2. The crash lost a global variable, which raises.
-        3. A step is not safe to repeat, which is recorded in `_unsafe`.
+        3. A step is not safe to repeat, which is recorded in `_finding_by_unsafe_step`.
         4. Otherwise the workflow's code is at fault, which raises.
         """
         __tracebackhide__ = True
-        sample = await self._try(plan)
+        sample = await self._run_trial(plan)
         trial = sample.trial
         if trial.notes.mismatch is not None:
-            raise AssertionError(f"{trial.notes.mismatch}, {_when(trial)}.{self._lost(plan)}")
-        differences = await self._unexplained(sample)
+            raise AssertionError(
+                f"{trial.notes.mismatch}, {_describe_disturbance(trial)}.{self._describe_lost_variables(plan)}"
+            )
+        differences = await self._unexplained_differences(sample)
         if differences and plan.loses_variables:
             await self._check_lost_variables(sample, differences)
         visible = [key for key in differences if key.is_visible]
         if not visible:
             return
         for name in sample.repeated_steps:
-            if name not in self._unsafe:
+            if name not in self._finding_by_unsafe_step:
                 await self._check_repetition(name, sample, visible)
-        if not self._unsafe:
-            raise AssertionError(f"{self._told(sample, visible[0])}, {_when(trial)}.")
+        if not self._finding_by_unsafe_step:
+            raise AssertionError(f"{self._describe_difference(sample, visible[0])}, {_describe_disturbance(trial)}.")
 
-    async def _unexplained(self, sample: _Sample) -> list[_Key]:
+    async def _unexplained_differences(self, sample: _Sample) -> list[_LeafKey]:
         """Return the leaves in which a trial differs, unless a step known to be unsafe or flaky explains that."""
         repeated = sample.repeated_steps
-        is_reported = bool(repeated) and all(name in self._unsafe for name in repeated)
+        is_reported = bool(repeated) and all(name in self._finding_by_unsafe_step for name in repeated)
         if sample.trial.is_void or is_reported:
             return []
-        differences = await self._confirmed(sample)
-        is_flaky = not self._straight[0].trial.notes.failed.isdisjoint(sample.trial.notes.repeated)
+        differences = await self._confirmed_differences(sample)
+        is_flaky = not self._straight_samples[0].trial.notes.failed.isdisjoint(sample.trial.notes.repeated)
         if is_flaky and any(key.is_from_workflow for key in differences):
             return []  # A step that sometimes fails may have another outcome when it is repeated.
         return differences
 
-    async def _check_lost_variables(self, sample: _Sample, differences: list[_Key]) -> None:
+    async def _check_lost_variables(self, sample: _Sample, differences: list[_LeafKey]) -> None:
         """Repeat a crash without losing the global variables, and raise if that changes one of the differences."""
         __tracebackhide__ = True
         plan = sample.trial.plan
-        with_variables = await self._try(plan._replace(loses_variables=False))
+        with_variables = await self._run_trial(plan._replace(loses_variables=False))
         for key in differences:
-            if with_variables.seen.get(key) != sample.seen.get(key):
-                raise AssertionError(f"{self._told(sample, key)}, {_when(sample.trial)}.{self._lost(plan)}")
+            if with_variables.text_by_key.get(key) != sample.text_by_key.get(key):
+                raise AssertionError(
+                    f"{self._describe_difference(sample, key)}, {_describe_disturbance(sample.trial)}."
+                    f"{self._describe_lost_variables(plan)}"
+                )
 
-    async def _check_repetition(self, name: str, sample: _Sample, differences: list[_Key]) -> None:
-        """Record the step `name` in `_unsafe` if repeating that step alone makes a difference."""
+    async def _check_repetition(self, name: str, sample: _Sample, differences: list[_LeafKey]) -> None:
+        """Record the step `name` in `_finding_by_unsafe_step` if repeating that step alone makes a difference."""
         # The crash repeated several steps, so isolate this one in a trial where the others return their earlier
         # results.
         if len(sample.repeated_steps) > 1:
-            sample = await self._try(sample.trial.plan._replace(only_repeats=name))
-            differences = [key for key in await self._confirmed(sample) if key.of != "outcome"]
+            sample = await self._run_trial(sample.trial.plan._replace(only_repeats=name))
+            differences = [key for key in await self._confirmed_differences(sample) if key.source != "outcome"]
         location = next((call.place for call in sample.trial.notes.repeated.values() if call.name == name), None)
         if not differences or location is None:
             return
-        clearest = next((key for key in differences if key.of == "probe"), differences[0])
-        description = self._told(sample, clearest, has_location=False)
-        other_cause = "" if clearest.of == "probe" else ", or needs something that an earlier step left in memory"
-        self._unsafe[name] = (
-            f"{location}: step {name} is not safe to repeat{other_cause}: {description}, {_when(sample.trial)}."
+        clearest = next((key for key in differences if key.source == "probe"), differences[0])
+        description = self._describe_difference(sample, clearest, has_location=False)
+        other_cause = "" if clearest.source == "probe" else ", or needs something that an earlier step left in memory"
+        self._finding_by_unsafe_step[name] = (
+            f"{location}: step {name} is not safe to repeat{other_cause}: {description}, "
+            f"{_describe_disturbance(sample.trial)}."
         )
 
-    async def _check_cut(self, cut: Cut) -> None:
+    async def _check_cut(self, cut: CheckpointCut) -> None:
         """Crash after one checkpoint, and record the step in `_bad_checkpoints` if continuing makes a difference."""
-        first_notes = self._straight[0].trial.notes
-        sample = await self._try(Plan(cut=cut))
+        first_notes = self._straight_samples[0].trial.notes
+        sample = await self._run_trial(Plan(cut=cut))
         call, saves = first_notes.calls[cut.spot], sample.trial.notes.saves
         extra_saves = saves.count_by_spot[cut.spot] - first_notes.saves.count_by_spot[cut.spot]
         # A step that repeats items and is already reported as unsafe needs no second finding. A `cut_value` of None
         # means that this trial never reached the checkpoint.
-        is_reported = extra_saves > 0 and call.name in self._unsafe
+        is_reported = extra_saves > 0 and call.name in self._finding_by_unsafe_step
         if saves.cut_value is None or is_reported:
             return
-        differences = await self._confirmed(sample)
+        differences = await self._confirmed_differences(sample)
         # A step that sometimes fails may have another outcome when it is repeated.
         is_flaky = cut.spot in first_notes.failed and any(key.is_from_workflow for key in differences)
         if not differences or is_flaky or sample.trial.is_void:
             return
-        clearest = next((key for key in differences if key.of == "probe"), differences[0])
-        description = self._told(sample, clearest, has_location=False)
+        clearest = next((key for key in differences if key.source == "probe"), differences[0])
+        description = self._describe_difference(sample, clearest, has_location=False)
         self._bad_checkpoints[cut.spot] = (
             f"{call.place}: step {call.name} does not continue correctly from its checkpoint: {description}, "
             f"after a crash right after it saved {shown({'': saves.cut_value}, '')}. "
             f"{self._advice_on_checkpoint(extra_saves, clearest)}"
         )
 
-    def _advice_on_checkpoint(self, extra_saves: int, difference: _Key) -> str:
+    def _advice_on_checkpoint(self, extra_saves: int, difference: _LeafKey) -> str:
         """Return advice on the likely cause, given how many more saves the step made than in a straight run."""
         if extra_saves != 0:
             return f"It {'repeats' if extra_saves > 0 else 'skips'} items. {_OFF_BY_ONE}"
-        if difference.of == "probe":
+        if difference.source == "probe":
             return f"{_SAVE_AFTER_WORK} {_KEEP_IN_CHECKPOINT}"
         # If there is a probe and it saw no difference, the work was done and only the step's local state was lost.
         has_done_all_work = self._settings.probe is not None
         return _KEEP_IN_CHECKPOINT if has_done_all_work else f"{_KEEP_IN_CHECKPOINT} {_SAVE_AFTER_WORK}"
 
-    async def _confirmed(self, sample: _Sample) -> list[_Key]:
+    async def _confirmed_differences(self, sample: _Sample) -> list[_LeafKey]:
         """Return the leaves in which a trial differs from all straight runs every time that it is repeated.
 
         Each round repeats the trial and adds a straight run, and drops the leaves that turn out to vary by themselves.
         """
-        plan, seen = sample.trial.plan, sample.seen
-        all_keys = dict.fromkeys((*seen, *self._straight[0].seen))
+        plan, seen = sample.trial.plan, sample.text_by_key
+        all_keys = dict.fromkeys((*seen, *self._straight_samples[0].text_by_key))
         # Ignore the leaves that already vary between straight runs, unless the crash loses variables. In that case such
         # a leaf can differ by becoming constant, as when a generated id is lost.
         keys = [
             key
             for key in all_keys
-            if plan.loses_variables or len({straight.seen.get(key) for straight in self._straight}) == 1
+            if plan.loses_variables or len({straight.text_by_key.get(key) for straight in self._straight_samples}) == 1
         ]
-        for _ in range(_FURTHER_ROUNDS if self._unsafe or self._bad_checkpoints else _ROUNDS):
-            if not (keys := self._telling(sample, keys)):
+        for _ in range(
+            _ROUNDS_AFTER_FINDING if self._finding_by_unsafe_step or self._bad_checkpoints else _CONFIRMATION_ROUNDS
+        ):
+            if not (keys := self._significant_differences(sample, keys)):
                 break
-            repetition = await self._try(plan)
-            keys = [key for key in keys if repetition.seen.get(key) == seen.get(key)]
+            repetition = await self._run_trial(plan)
+            keys = [key for key in keys if repetition.text_by_key.get(key) == seen.get(key)]
             if keys:
-                await self._control()
-        return self._telling(sample, keys)
+                await self._run_straight_trial()
+        return self._significant_differences(sample, keys)
 
-    def _telling(self, sample: _Sample, keys: Iterable[_Key]) -> list[_Key]:
+    def _significant_differences(self, sample: _Sample, keys: Iterable[_LeafKey]) -> list[_LeafKey]:
         """Return the keys whose value in `sample` occurs in no straight run, or an empty list if they prove nothing.
 
         They prove nothing if another order of parallel steps explains them. Unless the crash loses variables, they also
@@ -401,12 +412,14 @@ class Verification:
         """
         plan = sample.trial.plan
         keys = [
-            key for key in keys if all(straight.seen.get(key) != sample.seen.get(key) for straight in self._straight)
+            key
+            for key in keys
+            if all(straight.text_by_key.get(key) != sample.text_by_key.get(key) for straight in self._straight_samples)
         ]
-        changed_calls = {key.spot for key in keys if key.of == "call"}
+        changed_calls = {key.spot for key in keys if key.source == "call"}
         # A step that got the same arguments but had another outcome is a cause that the order does not explain.
-        has_changed_outcome = any(key.of == "outcome" and key.spot not in changed_calls for key in keys)
-        is_other_order = all(straight.trial.order != sample.trial.order for straight in self._straight)
+        has_changed_outcome = any(key.source == "outcome" and key.spot not in changed_calls for key in keys)
+        is_other_order = all(straight.trial.order != sample.trial.order for straight in self._straight_samples)
         if (
             is_other_order
             and not has_changed_outcome
@@ -417,21 +430,21 @@ class Verification:
         is_visible = plan.loses_variables or any(key.is_visible for key in keys)
         return keys if is_visible else []
 
-    def _told(self, sample: _Sample, key: _Key, *, has_location: bool = True) -> str:
+    def _describe_difference(self, sample: _Sample, key: _LeafKey, *, has_location: bool = True) -> str:
         """Describe how one leaf differs, as in "the result is 1 in a straight run, but 2".
 
         With `has_location`, the text begins with the file and line of the step call or of the workflow.
         """
-        first = self._straight[0]
+        first = self._straight_samples[0]
         actual, expected = (
-            {key.path: compared.seen[key]} if key in compared.seen else {} for compared in (sample, first)
+            {key.path: compared.text_by_key[key]} if key in compared.text_by_key else {} for compared in (sample, first)
         )
         call = sample.trial.notes.calls.get(key.spot) or first.trial.notes.calls.get(key.spot)
         location = defined_at(self._run.workflow.function) if call is None else call.place
         subject = {"result": f"the result{key.path}", "probe": f"probe(){key.path}", "list": f"that {key.path}"}.get(
-            key.of
+            key.source
         )
-        if call is not None and key.of == "outcome":
+        if call is not None and key.source == "outcome":
             subject = f"the outcome{key.path} of step {call.name}"
         elif call is not None:
             subject = (
@@ -442,29 +455,29 @@ class Verification:
         description = f"{subject} is {shown(expected, key.path)} in a straight run, but {shown(actual, key.path)}"
         return f"{location}: {description}" if has_location else description
 
-    def _lost(self, plan: Plan) -> str:
+    def _describe_lost_variables(self, plan: Plan) -> str:
         """Return the sentences that name the global variables which a plan loses; empty if it loses none."""
         if not plan.loses_variables:
             return ""
-        description = self._variables.describe(list(self._passed), in_workflow=False)
+        description = self._variables.describe(list(self._shared_variables), in_workflow=False)
         return f" {description} If the variable stands for another system, clear it in testing.Verifier(reset=...)."
 
 
-def _when(trial: Trial) -> str:
+def _describe_disturbance(trial: Trial) -> str:
     """Return the phrase that names a trial's disturbance in a message."""
     if trial.plan.crash_at is None:
         return "when the run is parked at every wait"
     return f"after a crash at the commit that stores {trial.plan.crash_at}"
 
 
-def _spread(points: list[T], limit: int | None) -> list[T]:
+def _pick_evenly(points: list[T], limit: int | None) -> list[T]:
     """Return at most `limit` evenly spaced points, ending with the last. A `limit` of None returns all points."""
     if limit is None or len(points) <= limit:
         return points
     return [points[(len(points) * number - 1) // limit] for number in range(1, limit + 1)]
 
 
-async def _called(function: Any) -> Any:
+async def _call_sync_or_async(function: Any) -> Any:
     """Call a sync or async function without arguments, and return its result."""
     value = function()
     return await value if inspect.isawaitable(value) else value

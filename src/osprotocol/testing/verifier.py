@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
 from osprotocol.errors import InvalidOptionError
-from osprotocol.testing._settings import Settings
+from osprotocol.testing._settings import VerifierSettings
 from osprotocol.testing.people import People
 from osprotocol.testing.script import Message
 from osprotocol.workflow import Workflow
@@ -52,7 +52,9 @@ class Verifier:
         _check_functions(stand_ins or {}, reset, probe)
         if max_crashes is not None and (type(max_crashes) is not int or max_crashes < 0):
             raise InvalidOptionError("Verifier.max_crashes", f"must be a whole number from 0, not {max_crashes!r}")
-        self._settings = Settings(people or People(), tuple(messages), dict(stand_ins or {}), max_crashes, reset, probe)
+        self._settings = VerifierSettings(
+            people or People(), tuple(messages), dict(stand_ins or {}), max_crashes, reset, probe
+        )
 
     async def verify(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Like `testing.verify`, with these settings."""

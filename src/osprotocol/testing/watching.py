@@ -27,7 +27,7 @@ from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._values.inspection.annotations import parameters_of
-from osprotocol.testing._checkpoints import Saves
+from osprotocol.testing._checkpoints import CheckpointTracker
 from osprotocol.testing._spots import Spot
 from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.places import owner_of
@@ -102,7 +102,7 @@ class Notes:
     repeated: dict[Spot, StepCall] = field(default_factory=dict)
     failed: set[Spot] = field(default_factory=set)
     mismatch: str | None = None
-    saves: Saves = field(default_factory=Saves)
+    saves: CheckpointTracker = field(default_factory=CheckpointTracker)
 
     def may_reuse(self, spot: Spot, before: StepCall) -> bool:
         """Return whether an unrecorded step returns its earlier result, so that another step is tested in isolation.
@@ -227,22 +227,22 @@ class Watched(Placed):
         function = stand_in or definition.function
         is_async = definition.is_async if stand_in is None else inspect.iscoroutinefunction(stand_in)
 
-        async def finish(step_try: _Try, value: Any) -> Any:
+        async def finish(step_try: _TryRecorder, value: Any) -> Any:
             try:
-                return step_try.returned(await value if inspect.isawaitable(value) else value)
+                return step_try.record_result(await value if inspect.isawaitable(value) else value)
             except Exception as error:
-                step_try.raised(error)
+                step_try.record_error(error)
                 raise
 
         @functools.wraps(definition.function)
         def call(*args: Any, **kwargs: Any) -> Any:
-            step_try = _Try(self, definition, stand_in is None, args, kwargs)
+            step_try = _TryRecorder(self, definition, stand_in is None, args, kwargs)
             try:
-                value = function(*args, **kwargs) if step_try.known is None else step_try.known[0]
+                value = function(*args, **kwargs) if step_try.reused_result is None else step_try.reused_result[0]
             except Exception as error:
-                step_try.raised(error)
+                step_try.record_error(error)
                 raise
-            return finish(step_try, value) if is_async or inspect.iscoroutine(value) else step_try.returned(value)
+            return finish(step_try, value) if is_async or inspect.iscoroutine(value) else step_try.record_result(value)
 
         return replace(definition, function=call, is_async=is_async)
 
@@ -259,26 +259,26 @@ class Watched(Placed):
         `execute` runs the step in its process. It is not called if the result from before the crash is reused.
         """
         # False skips the tracking of variables, because another process cannot change those of this one.
-        step_try = _Try(self, definition, False, args, kwargs)
+        step_try = _TryRecorder(self, definition, False, args, kwargs)
         try:
-            earlier_result = step_try.known
+            earlier_result = step_try.reused_result
             data, value = (
                 await execute(*args, **kwargs) if earlier_result is None else definition.result.dump(earlier_result[0])
             )
         except Exception as error:
-            step_try.raised(error)
+            step_try.record_error(error)
             raise
-        return data, step_try.returned(value)
+        return data, step_try.record_result(value)
 
 
-class _Try:
-    """Records one call of a step's function, on any thread. Create it first, then call `returned` or `raised`.
+class _TryRecorder:
+    """Records one call of a step's function, on any thread. It ends with `record_result` or `record_error`.
 
     `tracks_variables` is False for a stand-in and for a step in another process.
 
     Attributes:
-        known: the `StepCall.returned` from before the crash, if its value is to be returned without executing the
-            function; otherwise None.
+        reused_result: the `StepCall.returned` from before the crash, if its value is to be returned without executing
+            the function; otherwise None.
     """
 
     def __init__(
@@ -293,34 +293,38 @@ class _Try:
         spot = Spot(attempt.run, step.position)
         self._definition = definition
         self._note_failure = functools.partial(notes.failed.add, spot)
-        self._call = StepCall(step.name, attempt._place_of(step), leaves_of(_named(definition, args, kwargs)))
+        self._call = StepCall(
+            step.name, attempt._place_of(step), leaves_of(_arguments_by_name(definition, args, kwargs))
+        )
         notes.calls[spot] = self._call
         notes.saves.watch(spot, step)
         unrecorded_call = notes.unrecorded.pop(spot, None)
-        self.known = None
+        self.reused_result = None
         if unrecorded_call is not None and notes.may_reuse(spot, unrecorded_call):
-            self.known = unrecorded_call.returned
-        if unrecorded_call is not None and self.known is None:
+            self.reused_result = unrecorded_call.returned
+        if unrecorded_call is not None and self.reused_result is None:
             notes.repeated[spot] = self._call
         variables = notes.variables if tracks_variables else None
-        self._ended = None if variables is None else variables.watch_step(definition.function, step.name)
+        self._finish_variable_watch = (
+            None if variables is None else variables.watch_step(definition.function, step.name)
+        )
 
-    def returned(self, value: Any) -> Any:
+    def record_result(self, value: Any) -> Any:
         self._call.returned = value, self._definition
         self._end(value, has_failed=False)
         return value
 
-    def raised(self, error: Exception) -> None:
+    def record_error(self, error: Exception) -> None:
         self._note_failure()
         self._end(error, has_failed=True)
 
     def _end(self, outcome: Any, *, has_failed: bool) -> None:
         self._call.outcome = leaves_of(outcome)
-        if self._ended is not None:
-            self._ended(has_failed)
+        if self._finish_variable_watch is not None:
+            self._finish_variable_watch(has_failed)
 
 
-def _named(definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[Any, Any]:
+def _arguments_by_name(definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[Any, Any]:
     """Return a call's arguments by parameter name. If they cannot be bound, positional ones are keyed by index."""
     try:
         return dict(inspect.Signature(parameters_of(definition.function)).bind(*args, **kwargs).arguments)

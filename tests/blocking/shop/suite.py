@@ -11,7 +11,7 @@ from django.db import connection, connections, transaction
 import osprotocol
 from osprotocol import Limit, Retry, blocking
 from osprotocol._blocking.background import close_clients
-from osprotocol._blocking.starts import Starts
+from osprotocol._blocking.starts import StartBatch
 from osprotocol.errors import (
     IdempotencyConflictError,
     InvalidOptionError,
@@ -248,13 +248,13 @@ def test_a_start_that_joins_a_run_has_its_id_after_the_commit(place):
 @pytest.mark.parametrize("kind", [TimeoutError, SystemExit])
 def test_an_interrupt_after_the_commit_is_raised_and_loses_no_start(settings, tmp_path, monkeypatch, kind):
     settings.OSP_URL = str(tmp_path / "runs.db")
-    store = Starts.store
+    store = StartBatch.store
 
     def interrupted(_):
-        monkeypatch.setattr(Starts, "store", store)
+        monkeypatch.setattr(StartBatch, "store", store)
         raise kind
 
-    monkeypatch.setattr(Starts, "store", interrupted)
+    monkeypatch.setattr(StartBatch, "store", interrupted)
     with pytest.raises(kind), transaction.atomic():
         started = {osprotocol.start(pack, 1), osprotocol.start(pack, 2)}
     assert ids() == started

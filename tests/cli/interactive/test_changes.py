@@ -10,7 +10,7 @@ from osprotocol._text.numbers import AmbiguousError
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
-from osprotocol.cli.values import typed_value, value_for
+from osprotocol.cli.values import parse_prompted_value, parse_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
@@ -28,14 +28,14 @@ def test_a_prompt_reads_numbers_in_the_locale_and_an_argument_does_not(monkeypat
     """A script means the same on every machine."""
     monkeypatch.setenv("LC_ALL", "de_DE.UTF-8")
     number = {"type": "number"}
-    assert (typed_value("1,250", number, "x"), value_for("1.250", number, "x")) == (1.25, 1.25)
+    assert (parse_prompted_value("1,250", number, "x"), parse_value("1.250", number, "x")) == (1.25, 1.25)
     with pytest.raises(AmbiguousError):
-        typed_value("1.250", number, "x")
+        parse_prompted_value("1.250", number, "x")
     with pytest.raises(InvalidValueError, match="two ways"):
-        value_for("1,250", number, "x")
+        parse_value("1,250", number, "x")
 
 
 @pytest.mark.parametrize("word", ["1234.50", "1.234,50", "1 234.50"])
 def test_an_argument_keeps_the_digits_of_a_decimal(word: str) -> None:
     """A JSON number would lose the zero."""
-    assert value_for(word, Codec(Decimal, "x").schema(), "x") == "1234.50"
+    assert parse_value(word, Codec(Decimal, "x").schema(), "x") == "1234.50"

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Any, cast
 
 from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol.agents._streaming import as_part, send_final
+from osprotocol.agents._streaming import encode_part, send_final
 from osprotocol.context import Context, current_step
 from osprotocol.errors import StepFailedError, StepTimedOutError
 from osprotocol.protocol._stream import StreamItem
@@ -230,7 +230,7 @@ async def a_withdrawn_draft_is_discarded_and_the_other_parts_stay_in_order(h: Ha
         current.send("a" * 40_000)
         for text in ("wrong", "right"):
             current.withdraw(draft)
-            current.send_part(as_part(text), draft)
+            current.send_part(encode_part(text), draft)
 
     async def on_loop() -> None:
         write()
@@ -254,7 +254,7 @@ async def final_parts_follow_the_discard_of_those_that_they_replace(h: Harness) 
     async def body(ctx: Context) -> None:
         await ctx.step(write)
         for text in ("filtered", "http://localhost:80"):
-            send_final("write", "2", [as_part(text)], replaces=True)
+            send_final("write", "2", [encode_part(text)], replaces=True)
 
     async for items in both_streams(h, body):
         assert "".join(shown(items)) == "http://localhost:80"
@@ -265,7 +265,7 @@ async def a_failure_discards_no_final_parts(h: Harness) -> None:
     """They have keys of their own."""
 
     async def pay() -> None:
-        send_final("pay", "2/1", [as_part({"result": "paid"})])
+        send_final("pay", "2/1", [encode_part({"result": "paid"})])
         await break_off()
 
     async for items in both_streams(h, lambda ctx: ctx.step(pay)):

@@ -13,7 +13,7 @@ from osprotocol._services.services import Services
 from osprotocol.client import Client
 from osprotocol.engine import Engine, operating_system_user
 from osprotocol.errors import EngineClosedError
-from osprotocol.server.streaming.hub import Pace
+from osprotocol.server.streaming.hub import StreamIntervals
 from osprotocol.testing.client import VirtualClient, connect
 from tests.conformance.scenarios.clocked import ClockedHarness
 from tests.conformance.scenarios.harness import CLOCK, CRASH, RUNNING_STEPS, SEVERAL_CLIENTS
@@ -42,9 +42,11 @@ class _Activity:
     @property
     def is_idle(self) -> bool:
         engine = self._engine
-        if engine.calls.under_way or any(watch.asking for watch in engine.watches._watch_by_run.values()):
+        if engine.transport.in_flight_count or any(
+            watch.refresh_task for watch in engine.watches._watch_by_run.values()
+        ):
             return False
-        if self._backend._closed or not engine._is_interested():
+        if self._backend._closed or not engine._has_listeners():
             return True
         newest = self._backend.store.loop_reader.rows("newest_events", (1,))
         return engine.stream.is_open and (not newest or engine.stream.position >= newest[0][0])
@@ -55,7 +57,7 @@ class _Activity:
 
     @property
     def moves(self) -> int:
-        return self._engine.calls.answered + self._engine.stream.position
+        return self._engine.transport.finished_count + self._engine.stream.position
 
 
 class ServedClient(Client):
@@ -74,7 +76,7 @@ class ServedClient(Client):
     async def _open_engine_here(self) -> Engine:
         await self.backend.open()
         self._served = await Served(self.backend).open()
-        self._served.app.state.shared.hub.pace = Pace(batch_s=0.0, log_s=0.02)
+        self._served.app.state.shared.hub.intervals = StreamIntervals(batch_s=0.0, log_s=0.02)
         token = await self._served.token_of(operating_system_user())
         engine = _AnybodyEngine(self._served, token, clock=self.backend.clock)
         await engine.begin()

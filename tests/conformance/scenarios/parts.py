@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any, cast
 
-from osprotocol.agents._streaming import as_part, send_final
+from osprotocol.agents._streaming import encode_part, send_final
 from osprotocol.context import Context, current_step
 from osprotocol.errors import InvalidValueError
 from osprotocol.execution import Execution
@@ -185,7 +185,7 @@ async def final_parts_arrive_while_no_step_runs(h: Harness) -> None:
     @h.workflow
     async def flow(ctx: Context) -> None:
         await ctx.step(speak)
-        send_final("pay", "1/1", [as_part("paid")])
+        send_final("pay", "1/1", [encode_part("paid")])
 
     reader = Reader(await h.start(flow))
     await reader.next(1)

@@ -94,7 +94,7 @@ class Disturbed(Trial):
         while self.stuck is None and (roots := [state for state in self._roots if state.key not in judged]):
             root = roots[0]
             judged.add(root.key)
-            await self._follow(root.id, known_workflows()[root.workflow])
+            await self._drive(root.id, known_workflows()[root.workflow])
             if self._retries < _MOST_RETRIES and self._is_retry_advised(self.states[root.key]):
                 self._retries += 1
                 self._recipe.before_retry(self.world)
@@ -136,15 +136,15 @@ class Disturbed(Trial):
             return not recipe.goal(self.world)
         return True
 
-    async def _tell_what_happened(self, spot: Spot, request: RequestState) -> None:
+    async def _resolve_interrupted_step(self, spot: Spot, request: RequestState) -> None:
         _, asked = await self.client.find_request(request.id)
         assert asked.payload["reason"] == "interrupted", asked.prompt
         await asked.respond({"action": "skip", "value": None} if self._recipe.goal(self.world) else "retry")
 
     # ------------------------------------------------------------------ steps
 
-    async def _open(self) -> None:
-        await super()._open()
+    async def _open_process(self) -> None:
+        await super()._open_process()
         worker: Any = self.engine.worker
         submit = worker.threads.submit
         self._threads = []
@@ -221,9 +221,9 @@ class Disturbed(Trial):
             return Timeout(ms=ms, on_timeout="cancel", clock="wall")
         return Timeout(ms=ms) if self._kind is Kind.RUN_TIMEOUT else None
 
-    async def _go_on(self) -> bool:
+    async def _answer_or_send(self) -> bool:
         if self._held is None and not self._is_chosen("wait", _AT_A_WAIT):
-            return await super()._go_on()
+            return await super()._answer_or_send()
         await self._strike()
         self.has_struck = True
         await self._settle()

@@ -81,7 +81,7 @@ class Order(Disturbed):
             await self._settle()
             self._release()
             await closing
-            await self._open()
+            await self._open_process()
         else:
             await super()._strike()
 
@@ -90,10 +90,10 @@ class Order(Disturbed):
         self._failing_step = None
         return state.status != "completed"
 
-    async def _go_on(self):
+    async def _answer_or_send(self):
         requests = self._open_requests()
         if self._held is not None or not requests:
-            return await super()._go_on()
+            return await super()._answer_or_send()
         _, request = await self.client.find_request(requests[0][1].id)
         assert request.payload["reason"] == "undo", request.prompt
         self.problems.append(request.payload["problem"])

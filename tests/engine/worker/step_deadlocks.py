@@ -12,8 +12,8 @@ from osprotocol import Context, Limit, step, task, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.holds import runs_named_in
 from osprotocol._engine.worker import membership, starvation
+from osprotocol._services.incidents.health_snapshot import take_health_snapshot
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import take_survey
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import InvalidTransitionError
 from tests.processes.waiting import until, until_it
@@ -191,7 +191,7 @@ async def the_deadlock_is_an_incident(worker):
     async with worker() as client:
         await BY_NAME["in x"].start(["x"])
         await until_stuck(client, "in-x")
-        incidents = find_incidents(await take_survey(engine_of(client).database))
+        incidents = find_incidents(await take_health_snapshot(engine_of(client).database))
         assert ["limit 'x'" in incident.detail for incident in incidents if incident.kind == "jammed"] == [True]
 
 

@@ -77,7 +77,7 @@ BUGS = (
         "a start waits behind the application's on_commit callbacks",
         "when one of them raises, the order is committed and its run never starts",
         "django/transactions.py",
-        "place = bisect_left(hooks, True, key=lambda one: not isinstance(one[1], AfterCommit))",
+        "index = bisect_left(entries, True, key=lambda entry: not isinstance(entry[1], AfterCommit))",
         "pass",
         _DJANGO_PROJECT,
         r"FAILED \S*::test_an_earlier_callback_that_raises_loses_no_start",

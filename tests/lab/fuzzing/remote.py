@@ -13,7 +13,7 @@ from pydantic_core import from_json
 
 from osprotocol._http.address import Address
 from osprotocol._http.engine import HttpEngine
-from osprotocol._http.problems import error_of
+from osprotocol._http.problems import error_from_problem
 from osprotocol._lifecycle import commands as c
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import EngineError
@@ -101,10 +101,10 @@ def _client() -> Iterator[Try]:
                 await engine.begin()
 
     async def opened() -> HttpEngine:
-        engine = HttpEngine(Address("http://127.0.0.1:1", is_local=True, is_plain=True), None)
-        await engine.calls._http.aclose()
-        await engine.calls._streams.aclose()
-        engine.calls._http = engine.calls._streams = httpx2.AsyncClient(
+        engine = HttpEngine(Address("http://127.0.0.1:1", is_local=True, is_unencrypted=True), None)
+        await engine.transport._request_pool.aclose()
+        await engine.transport._stream_pool.aclose()
+        engine.transport._request_pool = engine.transport._stream_pool = httpx2.AsyncClient(
             transport=httpx2.MockTransport(give), base_url="http://127.0.0.1:1/api/v1", trust_env=False
         )
         return engine
@@ -137,7 +137,7 @@ def read_problem(data: bytes) -> bool:
         problem = from_json(data)
     except ValueError:
         return False
-    error = error_of(problem, "http://x")
+    error = error_from_problem(problem, "http://x")
     if not str(error):
         raise Violation(f"{problem!r:.200} became {error!r}")
     return type(error) is not EngineError

@@ -19,13 +19,13 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._foundation.ids import Ids
 from osprotocol._http import bodies
-from osprotocol._http.address import find_token, read_address
-from osprotocol._http.calls import Calls
+from osprotocol._http.address import find_token, parse_address
+from osprotocol._http.transport import Transport
 from osprotocol._sqlite.database import migrate
 from osprotocol._sqlite.queries import DIALECT
 from osprotocol._sqlite.reader import SqliteReader
 from osprotocol.cli.exits import CommandError
-from osprotocol.cli.values import duration, input_of, labels, moment, retry, value_for
+from osprotocol.cli.values import parse_duration, parse_input, parse_labels, parse_past_time, parse_retry, parse_value
 from osprotocol.client import filter_of
 from osprotocol.connect import connect
 from osprotocol.engine import RequestFilter
@@ -37,7 +37,7 @@ from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
 from osprotocol.server.http.middleware import SecurityMiddleware
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.start_checks import _check_names
+from osprotocol.server.start_checks import _check_hosts_and_url
 from tests.lab.fuzzing.mutation import FIELD
 from tests.lab.fuzzing.target import Target, Try, fields_of, joined, plain, text_of
 from tests.lab.harness import Violation
@@ -65,11 +65,11 @@ def connect_to(data: bytes) -> bool:
         connect(url)
         scheme = (url or os.environ.get("OSP_URL") or "").partition(":")[0].lower()
         if scheme in ("http", "https"):
-            address = read_address(url or os.environ["OSP_URL"])
-            if read_address(address.url) != address:
+            address = parse_address(url or os.environ["OSP_URL"])
+            if parse_address(address.url) != address:
                 raise Violation(f"{address} reads as another one")
             # What is accepted here must not fail with another's error when the client is entered.
-            Calls(address, find_token(None), Ids())
+            Transport(address, find_token(None), Ids())
     return True
 
 
@@ -112,7 +112,12 @@ def read_words(data: bytes) -> bool:
     """Words of a command line as every kind of value; one that is a duration is one below ten years."""
     words = [text_of(word) for word in data.split(FIELD)[:4]]
     accepted = False
-    for read in (_duration, functools.partial(moment, option="--since"), retry, lambda word: labels([word])):
+    for read in (
+        _duration,
+        functools.partial(parse_past_time, option="--since"),
+        parse_retry,
+        lambda word: parse_labels([word]),
+    ):
         for word in words:
             try:
                 read(word)
@@ -122,14 +127,14 @@ def read_words(data: bytes) -> bool:
     safe = [word for word in words if word != "-" and not word.startswith("@") and "=@" not in word]
     for kind in _KINDS:
         for word in safe:
-            value_for(word, kind, "value")
+            parse_value(word, kind, "value")
         if safe:
-            input_of(safe, {"properties": {"item": kind}, "required": ["item"]}, "input")
+            parse_input(safe, {"properties": {"item": kind}, "required": ["item"]}, "input")
     return accepted
 
 
 def _duration(word: str) -> None:
-    found = duration(word, "--timeout")
+    found = parse_duration(word, "--timeout")
     if not timedelta() <= found <= timedelta(milliseconds=limits.DURATION_MS):
         raise Violation(f"{word!r} became {found}")
 
@@ -166,7 +171,7 @@ def read_settings(data: bytes) -> bool:
     """Start-up settings of a server, and a request's Host and Origin with them: only our own names are answered."""
     host, public, allowed, asked, origin = map(text_of, fields_of(data, 5))
     settings = ServerSettings(host=host, public_url=public or None, allow_hosts=tuple(filter(None, allowed.split(","))))
-    _check_names(settings)
+    _check_hosts_and_url(settings)
     middleware = SecurityMiddleware(_nothing, settings)
     headers = [(b"host", asked.encode("latin-1", "replace")), (b"origin", origin.encode("latin-1", "replace"))]
     scope = {
@@ -204,7 +209,7 @@ def _filters() -> Iterator[Try]:
 
     def attempt(data: bytes) -> bool:
         status, workflow, label, text, after, before, parent, cursor, limit = map(text_of, fields_of(data, 9))
-        moments = [None if one == "" else moment(one, "--since") for one in (after, before)]
+        moments = [None if one == "" else parse_past_time(one, "--since") for one in (after, before)]
         for one in moments:
             if one is not None:
                 from_datetime(one)

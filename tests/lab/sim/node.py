@@ -8,7 +8,7 @@ import logging
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._client.current import leave
+from osprotocol._client.current import unregister
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import Ids
@@ -131,7 +131,7 @@ class Node:
                 membership._unregister()
             self.world.defer(sqlite_of(engine))
         if self.client is not None:
-            leave(self.client)
+            unregister(self.client)
         self.world.deaths += 1
 
     def bury(self) -> None:

@@ -12,8 +12,8 @@ from osprotocol._runtime.adapters import about
 from osprotocol._runtime.subjects import subject_of
 from osprotocol.agents import Ask
 from osprotocol.agents._decisions import decide
-from osprotocol.agents._hosted import as_step, label_of
-from osprotocol.agents._verdicts import Verdict
+from osprotocol.agents._hosted import as_step, stable_label
+from osprotocol.agents._verdicts import CallVerdict
 from osprotocol.errors import RunFailedError, StepFailedError
 
 ITEMS = ["a", "b", "c"]
@@ -319,7 +319,7 @@ async def test_an_agent_that_runs_again_in_a_retry_needs_its_approvals_again(sec
     async def agent(content):
         await passes.model("anything", content)
         for call in ("first", "second"):
-            await decide(Verdict({}, "pay", {}, Ask(), call), call, None)
+            await decide(CallVerdict({}, "pay", {}, Ask(), call), call, None)
             await as_step("pay", call, pay, content=content)
 
     @workflow(name="twins.approved")
@@ -396,7 +396,7 @@ async def test_a_label_is_that_of_the_first_pass():
 
     async def handle(item):
         await passes.late(item)
-        label = label_of("run", item, f"id-{next(numbers)}")
+        label = stable_label("run", item, f"id-{next(numbers)}")
         return label, await passes.model(item, call=label)
 
     async def code():

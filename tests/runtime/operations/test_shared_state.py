@@ -28,7 +28,7 @@ from osprotocol import Retry, current_context, testing, workflow
 from osprotocol._runtime.adapters import about, as_first_seen
 from osprotocol._values.state.patches import PatchReader, PatchWriter
 from osprotocol._values.state.snapshots import Snapshot
-from osprotocol.agents._claude.closures import ClosedOver
+from osprotocol.agents._claude.closures import ClosureVariables
 from osprotocol.agents._hosted import as_step
 from osprotocol.errors import RunFailedError
 
@@ -564,7 +564,7 @@ async def test_the_closure_of_a_callback_from_an_installed_package_is_replayed(s
     exec("def adding(prices):\n async def add(): prices.append(40)\n return add", vars(shop))
 
     async def code(prices):
-        closed = ClosedOver(add := shop.adding(prices))
+        closed = ClosureVariables(add := shop.adding(prices))
         await as_step("add", None, lambda: closed.watch(add), shared=closed.shared)
 
     assert await replayed(code, list) == ([40], [])

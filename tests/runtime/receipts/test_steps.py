@@ -36,7 +36,7 @@ class Booking:
 
 @pytest.fixture(autouse=True)
 def _no_other_steps(monkeypatch):
-    monkeypatch.setattr(transactions, "declared", {})
+    monkeypatch.setattr(transactions, "source_by_step", {})
 
 
 @pytest.fixture

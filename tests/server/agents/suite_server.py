@@ -17,7 +17,7 @@ from osprotocol import Context, TerminalError, connect, step, workflow
 from osprotocol._client.current import current_client
 from osprotocol._services.services import Services
 from osprotocol.server.agents import a2a
-from osprotocol.server.agents.a2a_tasks import MESSAGE
+from osprotocol.server.agents.a2a_tasks import MESSAGE_LABEL
 from osprotocol.server.app import create_app
 from osprotocol.server.serve import listen
 from osprotocol.server.settings import ServerSettings
@@ -75,7 +75,7 @@ async def test_tool_with_task(ctx: Context) -> str:
 @step
 async def message_id(run_id: str) -> str:
     """By which the A2A kit says what a task is to do."""
-    return (await current_client().get(run_id)).snapshot.labels[MESSAGE]
+    return (await current_client().get(run_id)).snapshot.labels[MESSAGE_LABEL]
 
 
 @workflow
@@ -103,7 +103,7 @@ async def tck(ctx: Context, message: Any = None) -> Any:
 async def served() -> AsyncIterator[str]:
     """A server that takes everybody for ann, who has every role; gives its address."""
     # The A2A kit sends one message for several tasks.
-    a2a._digest = lambda person, message: uuid.uuid4().hex
+    a2a._message_digest = lambda person, message: uuid.uuid4().hex
     with tempfile.TemporaryDirectory() as folder:
         async with connect(Path(folder) / "runs.db") as client:
             services = Services(client._engine.database)  # type: ignore[attr-defined]

@@ -130,7 +130,7 @@ async def test_a_stream_begins_with_the_task_and_ends_with_it() -> None:
         assert "task" in results[0]
         last = results[-1].get("statusUpdate", results[-1].get("task"))
         assert state_of(last) == "COMPLETED"
-        assert made.app.state.shared.hub.streams == 0
+        assert made.app.state.shared.hub.stream_count == 0
 
 
 @pytest.mark.parametrize(

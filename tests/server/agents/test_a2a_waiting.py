@@ -10,8 +10,8 @@ import pytest
 
 from osprotocol import Cancel, Context, Retry, current_step, step, workflow
 from osprotocol.protocol.events import Part
-from osprotocol.server.agents.a2a_responses import LiveArtifacts, silence_s
-from osprotocol.server.streaming.hub import Pace
+from osprotocol.server.agents.a2a_responses import LiveArtifacts, max_silence_s
+from osprotocol.server.streaming.hub import StreamIntervals
 from tests.patience import PATIENCE_S
 from tests.server.agents.calls import Posted, a2a, agents
 from tests.server.security.world import World
@@ -22,7 +22,7 @@ orders: dict[str, asyncio.Queue[Any]] = {}
 
 @pytest.fixture(autouse=True)
 def _busy_machine(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("a2a._CLEANUP_S", "a2a.PATIENCE_S", "a2a_responses._LAST_PARTS_S"):
+    for name in ("a2a._CANCEL_TIMEOUT_S", "a2a.CALL_TIMEOUT_S", "a2a_responses._LAST_PARTS_TIMEOUT_S"):
         monkeypatch.setattr(f"osprotocol.server.agents.{name}", PATIENCE_S)
 
 
@@ -87,12 +87,12 @@ def texts_of(stream: Posted) -> list[str]:
 
 
 def test_no_response_is_silent_for_half_of_the_five_seconds_that_the_official_client_waits() -> None:
-    assert silence_s(Pace()) < 2.5
+    assert max_silence_s(StreamIntervals()) < 2.5
 
 
 async def test_a_stream_has_heartbeats_while_a_step_works(script: asyncio.Queue[Any]) -> None:
     async with agents() as made:
-        made.app.state.shared.hub.pace = Pace(heartbeat_s=0.01)
+        made.app.state.shared.hub.intervals = StreamIntervals(heartbeat_s=0.01)
         stream = post(made, "draft")
         await stream.until(b": still here", 3)
         script.put_nowait(None)
@@ -102,7 +102,7 @@ async def test_a_stream_has_heartbeats_while_a_step_works(script: asyncio.Queue[
 
 async def test_a_late_result_is_json_after_line_breaks(script: asyncio.Queue[Any]) -> None:
     async with agents() as made:
-        made.app.state.shared.hub.pace = Pace(heartbeat_s=0.01)
+        made.app.state.shared.hub.intervals = StreamIntervals(heartbeat_s=0.01)
         reply = post(made, "draft", "SendMessage")
         await reply.until(b"\n", 3)
         script.put_nowait(None)
@@ -167,7 +167,7 @@ def test_parallel_steps_have_artifacts_of_their_own() -> None:
 
 async def test_cancels_answer_with_the_cancelled_task_after_its_cleanup(script: asyncio.Queue[Any]) -> None:
     async with agents() as made:
-        made.app.state.shared.hub.pace = Pace(heartbeat_s=0.01)
+        made.app.state.shared.hub.intervals = StreamIntervals(heartbeat_s=0.01)
         about = {"id": await asking(made, "tidy")}
         replies = []
         for _ in range(2):

@@ -9,7 +9,7 @@ import pytest
 from pydantic import BaseModel, Field, TypeAdapter
 
 from osprotocol.protocol.request import Request
-from osprotocol.server.agents.elicitation import form_of, key_of, value_of
+from osprotocol.server.agents.elicitation import elicitation_key, form_of, value_of
 from tests.protocol.shapes import REQUEST
 
 
@@ -75,7 +75,7 @@ def test_a_decision_about_more_than_a_form_shows_is_made_in_the_console() -> Non
 def test_a_question_that_is_asked_again_has_another_key() -> None:
     first = asked(int)
     again = first.model_copy(update={"revision": first.revision + 1, "message": "not a seat"})
-    assert key_of(first) != key_of(again)
+    assert elicitation_key(first) != elicitation_key(again)
     form = form_of(again)
     assert form is not None
     assert "The last answer was rejected: not a seat" in form["message"]

@@ -10,7 +10,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.gateway import Gateway, wait_until
 from osprotocol.server.agents.run_status import state_of
-from osprotocol.server.agents.tools import RUN_TOOLS, is_at_rest
+from osprotocol.server.agents.tools import RUN_TOOLS, is_final_or_awaiting
 from tests.http.servers import site
 from tests.patience import PATIENCE_S
 from tests.server.agents import calls
@@ -26,7 +26,7 @@ async def refund(ctx: Context) -> int:
 async def asking(gateway: Gateway, **given: object) -> Request:
     """A run that waits for ann."""
     started = await gateway.start(calls.delete.name, {"name": "ACME", "approver": gateway.person, **given})
-    return (await wait_until(gateway.engine, started.run_id, is_at_rest, PATIENCE_S)).requests()[0]
+    return (await wait_until(gateway.engine, started.run_id, is_final_or_awaiting, PATIENCE_S)).requests()[0]
 
 
 async def test_a_vote_through_a_server_counts_where_the_approval_allows_it() -> None:
@@ -55,7 +55,7 @@ async def test_a_vote_of_a_program_is_for_what_its_person_was_shown() -> None:
     """Whoever was asked about 5 dollars does not approve the 500 that somebody made of them."""
     async with testing.connect() as client:
         gateway, execution = Gateway(client, "mcp"), await refund.start()
-        asked = await wait_until(gateway.engine, execution.id, is_at_rest, PATIENCE_S)
+        asked = await wait_until(gateway.engine, execution.id, is_final_or_awaiting, PATIENCE_S)
         await execution.approve(value={"usd": 500}, by="ann")
         vote = {"request": asked.requests()[0].id, "decision": "approve"}
         with pytest.raises(StaleRequestError):

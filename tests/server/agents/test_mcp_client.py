@@ -84,7 +84,9 @@ async def test_the_sdk_is_loaded_in_a_thread_before_a_client_comes(monkeypatch: 
     loop, threads = asyncio.get_running_loop(), asyncio.Queue[threading.Thread]()
     monkeypatch.setattr(mcp_mount, "_PRELOAD_AFTER_S", 0)
     monkeypatch.setattr(
-        mcp_mount, "_load", lambda: loop.call_soon_threadsafe(threads.put_nowait, threading.current_thread())
+        mcp_mount,
+        "_import_mcp_module",
+        lambda: loop.call_soon_threadsafe(threads.put_nowait, threading.current_thread()),
     )
     async with agents() as made, made.app.router.lifespan_context(made.app):
         assert await asyncio.wait_for(threads.get(), PATIENCE_S) is not threading.current_thread()
@@ -142,4 +144,4 @@ async def test_a_client_that_leaves_frees_its_stream() -> None:
     async with agents() as made:
         calling, _ = await asked(made)
         await calling.leave()
-        assert made.app.state.shared.hub.streams == 0
+        assert made.app.state.shared.hub.stream_count == 0

@@ -12,7 +12,7 @@ import pytest
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.channels import Channels
-from osprotocol.server.channels.mail import Mail
+from osprotocol.server.channels.mail import MailSender
 from osprotocol.server.channels.messages import NotificationMessage
 from tests.mailing import PASSWORD, MailServer, text_of
 from tests.notifying import office
@@ -44,7 +44,7 @@ async def test_mail_has_a_text_and_a_page_with_one_link(tmp_path: Path) -> None:
 
 async def test_a_reminder_is_in_the_thread_of_its_request() -> None:
     """And a message that is sent again after a crash has the same id."""
-    mail = Mail(settings("smtp://localhost?from=runs@example.org"))
+    mail = MailSender(settings("smtp://localhost?from=runs@example.org"))
     first, again = (mail.message("ann@example.org", letter()) for _ in range(2))
     reminder = mail.message("ann@example.org", letter(is_reply=True))
     assert first["Message-ID"] == again["Message-ID"] == reminder["References"] == reminder["In-Reply-To"]
@@ -74,7 +74,9 @@ async def test_what_a_mail_server_does_not_take_is_a_problem(tmp_path: Path, ans
 async def test_a_password_is_not_sent_without_encryption(tmp_path: Path) -> None:
     """To another machine, as far as its name tells."""
     async with opened(tmp_path) as services, MailServer() as server:
-        mail = Mail(settings(f"smtp://ann:{PASSWORD.replace('@', '%40')}@127.0.0.1:{server.port}?from=r@example.org"))
+        mail = MailSender(
+            settings(f"smtp://ann:{PASSWORD.replace('@', '%40')}@127.0.0.1:{server.port}?from=r@example.org")
+        )
         mail._is_loopback = False
         channels = Channels([], services)
         channels._senders["mail"] = mail

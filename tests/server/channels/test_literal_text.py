@@ -14,7 +14,7 @@ from markdown_it import MarkdownIt
 
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.apprise import AppriseSender
-from osprotocol.server.channels.mail import Mail
+from osprotocol.server.channels.mail import MailSender
 from osprotocol.server.channels.markup import break_markup, escape_markdown
 from osprotocol.server.channels.messages import Listing, NotificationMessage
 from tests.server.channels.letters import (
@@ -37,7 +37,7 @@ PARTS = [ENCODED, "=?utf-8?b?DQpCY2M6IHg=?=", "=?", "?=", "\r\n", "\n", "\x85", 
 @given(st.lists(st.sampled_from([*PARTS, "a b", "😀" * 20]), min_size=1, max_size=6).map("".join), st.booleans())
 @example(f"Pay {ENCODED}", False)
 def test_a_subject_is_read_as_it_was_written_and_adds_no_header(subject: str, is_reply: bool) -> None:
-    mail = Mail(settings(SMTP))
+    mail = MailSender(settings(SMTP))
     message, plain = (mail.message("ann@example.org", letter(one, is_reply=is_reply)) for one in (subject, "Pay?"))
     sent = message.as_bytes(policy=message.policy.clone(linesep="\r\n"))
     assert message_from_bytes(sent).keys() == plain.keys()
@@ -50,12 +50,12 @@ def test_a_subject_is_read_as_it_was_written_and_adds_no_header(subject: str, is
 )
 def test_only_one_plain_address_gets_mail(to: str) -> None:
     """The address of a company account may be any text."""
-    assert Mail(settings(SMTP)).send(to, letter()) == "this is not an e-mail address"
+    assert MailSender(settings(SMTP)).send(to, letter()) == "this is not an e-mail address"
 
 
 def test_the_name_of_the_sender_adds_no_header() -> None:
     with pytest.raises(InvalidOptionError, match="has no sender"):
-        Mail(settings("smtp://mail.invalid?from==?utf-8?q?A=0D=0ABcc=3A_x?= <runs@example.org>"))
+        MailSender(settings("smtp://mail.invalid?from==?utf-8?q?A=0D=0ABcc=3A_x?= <runs@example.org>"))
 
 
 # ---------------------------------------------------------------------------- chats

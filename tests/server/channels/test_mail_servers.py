@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import pytest
 
-from osprotocol.server.channels.mail import Mail
+from osprotocol.server.channels.mail import MailSender
 from tests.certificates import server_context
 from tests.mailing import PASSWORD, MailServer
 from tests.server.channels.letters import letter, settings
@@ -16,7 +16,7 @@ from tests.server.channels.letters import letter, settings
 
 async def send(server: MailServer, scheme: str = "smtp", password: str = PASSWORD) -> str | None:
     url = f"{scheme}://ann:{quote(password, safe='')}@127.0.0.1:{server.port}?from=runs+prod@example.org"
-    return await asyncio.to_thread(Mail(settings(url)).send, "ann@example.org", letter())
+    return await asyncio.to_thread(MailSender(settings(url)).send, "ann@example.org", letter())
 
 
 @pytest.mark.parametrize("lacking", ["PLAIN", "LOGIN"])
@@ -49,14 +49,14 @@ async def test_smtps_never_sends_plain_text() -> None:
 async def test_port_465_is_encrypted_from_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with MailServer(tls=server_context(tmp_path / "pem")) as server:
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "pem"))
-        mail = Mail(settings("smtp://127.0.0.1:465?from=runs@example.org"))
+        mail = MailSender(settings("smtp://127.0.0.1:465?from=runs@example.org"))
         mail._port = server.port
         assert await asyncio.to_thread(mail.send, "ann@example.org", letter()) is None
 
 
 @pytest.mark.parametrize("sender", ["Run+Bot+<a+b@example.org>", "Run%20Bot%20%3Ca%2Bb%40example.org%3E"])
 def test_a_plus_is_a_space_only_in_the_name_of_the_sender(sender: str) -> None:
-    mail = Mail(settings(f"smtp://localhost?from={sender}"))
+    mail = MailSender(settings(f"smtp://localhost?from={sender}"))
     assert mail.message("ann@example.org", letter())["From"] == "Run Bot <a+b@example.org>"
 
 

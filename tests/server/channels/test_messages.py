@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.messages import NotificationMessage, compose_message
-from osprotocol.server.channels.slack.messages import Message, request_message
+from osprotocol.server.channels.slack.messages import SlackMessage, request_message
 from tests.notifying import Office, office
 from tests.zones import local_zone
 
@@ -86,7 +86,7 @@ async def test_a_message_names_the_change_and_no_secret() -> None:
         assert tuple(map(str, letter.paragraphs)) == ("Pay 500?\n\nChanged: Amount: 500 → 95000; Password changed",)
 
 
-async def slack_message_of(it: Office, run: Any) -> Message:
+async def slack_message_of(it: Office, run: Any) -> SlackMessage:
     await it.look()
     [question] = it.sent[-1].requests
     return request_message(run.requests[0], question.request, at=0, link=LINK)

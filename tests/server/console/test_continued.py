@@ -7,7 +7,7 @@ import pytest
 from osprotocol import Context, TerminalError, step, workflow
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
-from osprotocol.server.console.summaries.failure import ended_by
+from osprotocol.server.console.summaries.failure import is_cause_of_failure
 from tests.server.console.histories import run
 from tests.server.console.reading import form_in
 from tests.server.console.visits import opened, press
@@ -105,5 +105,5 @@ def failed(**details: object) -> RunSnapshot:
 )
 def test_a_retry_does_again_what_ended_the_run(snapshot: RunSnapshot, found: list[str]) -> None:
     """Where plain code raised after it had collected failures, all of them."""
-    assert [position for position in ("1", "2", "3.1.1") if ended_by(snapshot, position)] == found
+    assert [position for position in ("1", "2", "3.1.1") if is_cause_of_failure(snapshot, position)] == found
     assert snapshot.status in (RunStatus.FAILED, RunStatus.COMPLETED)

@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol.server.auth.permissions import Role
 from osprotocol.server.console.rendering import environment
-from osprotocol.server.console.static_files import MANIFEST, static_url
+from osprotocol.server.console.static_files import RESPONSE_BY_PATH, static_url
 from tests.server.console.reading import form_in
 from tests.server.console.visits import HOSTILE, opened, press, text_of
 from tests.server.security.world import OURS, world
@@ -45,7 +45,7 @@ async def test_pages_load_nothing_from_elsewhere_and_nothing_inline(path: str) -
         assert not re.search(r"<style|\sstyle=|\son[a-z]+=|<script(?![^>]*\ssrc=)|javascript:", page)
         loaded = re.findall(r'<(?:script|link|img)[^>]*\s(?:src|href)="([^"]+)"', page)
         assert loaded
-        assert {one for one in loaded if one.removeprefix("/static/") not in MANIFEST} == {"/app.webmanifest"}
+        assert {one for one in loaded if one.removeprefix("/static/") not in RESPONSE_BY_PATH} == {"/app.webmanifest"}
 
 
 async def test_static_files_never_get_stale() -> None:

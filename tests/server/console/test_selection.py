@@ -8,7 +8,7 @@ import pytest
 from starlette.datastructures import QueryParams
 
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.console.selection import selected, settled, without
+from osprotocol.server.console.selection import filter_from_query, pinned_query, without
 
 NOW = datetime(2026, 12, 17, 6, 0, tzinfo=UTC)
 DAY = timedelta(days=1)
@@ -24,23 +24,23 @@ DAY = timedelta(days=1)
 )  # fmt: skip
 def test_what_needs_nobody_is_left_out(address: str, children: bool | None, continued: bool | None) -> None:
     """Child runs are their parent's matter, and a failure that another run continues is no failure to look after."""
-    found = selected(QueryParams(address), NOW)
+    found = filter_from_query(QueryParams(address), NOW)
     assert (found.children, found.continued) == (children, continued)
 
 
 def test_a_period_ends_now() -> None:
     """Counted from when the runs ended, or started."""
-    assert selected(QueryParams("ended=24h"), NOW).ended_after == NOW - DAY
-    assert selected(QueryParams("since=24h"), NOW).started_after == NOW - DAY
+    assert filter_from_query(QueryParams("ended=24h"), NOW).ended_after == NOW - DAY
+    assert filter_from_query(QueryParams("since=24h"), NOW).started_after == NOW - DAY
 
 
 def test_later_an_address_means_the_same_runs() -> None:
     """Between a question and its answer others fail."""
     asked = QueryParams("status=failed&label=a=b&label=c=d&ended=24h&cursor=7")
-    then = selected(QueryParams(settled(asked, NOW, ended=True)), NOW + DAY)
+    then = filter_from_query(QueryParams(pinned_query(asked, NOW, ended=True)), NOW + DAY)
     assert (then.status, then.labels) == ((RunStatus.FAILED,), {"a": "b", "c": "d"})
     assert (then.ended_after, then.ended_before) == (NOW - DAY, NOW + timedelta(milliseconds=1))
-    going = selected(QueryParams(settled(QueryParams("status=awaiting"), NOW, ended=False)), NOW + DAY)
+    going = filter_from_query(QueryParams(pinned_query(QueryParams("status=awaiting"), NOW, ended=False)), NOW + DAY)
     assert (going.started_before, going.ended_before) == (NOW + timedelta(milliseconds=1), None)
 
 

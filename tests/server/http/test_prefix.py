@@ -99,6 +99,6 @@ async def test_the_outage_page_stays_under_the_prefix(monkeypatch):
         raise StoreError("the database", "no answer")
 
     async with world(OPS) as it, it.http("viewer") as http:
-        monkeypatch.setattr("osprotocol.server.eligibility.count", fail)
+        monkeypatch.setattr("osprotocol.server.eligibility.inbox_count", fail)
         page = await http.get("/ops/runs")
         assert (page.headers["osp-database"], first_segments(page)) == ("unavailable", {"/ops"})

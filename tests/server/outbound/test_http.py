@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol._services.background import SendResult
 from osprotocol._services.webhooks.outbox import BATCH_SIZE
-from osprotocol.server.outbound.http import Poster, may_call
+from osprotocol.server.outbound.http import Poster, is_allowed_address
 from tests.patience import PATIENCE_S
 from tests.receiving import Receiving
 
@@ -68,7 +68,7 @@ async def test_a_redirect_is_not_followed() -> None:
 )
 def test_which_addresses_are_called(address: str, public: bool, private: bool) -> None:
     """Link-local ones never: clouds give out credentials there."""
-    assert (may_call(address, private=False), may_call(address, private=True)) == (public, private)
+    assert (is_allowed_address(address, private=False), is_allowed_address(address, private=True)) == (public, private)
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from osprotocol._services.background import SendResult
 from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import EngineError, InvalidOptionError
 from osprotocol.server.channels.apprise import AppriseSender
-from osprotocol.server.channels.slack.api import Slack
+from osprotocol.server.channels.slack.api import SlackClient
 from osprotocol.server.outbound.http import Poster
 from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 from osprotocol.server.outbound.push import push
@@ -152,7 +152,7 @@ async def test_sign_in_and_slack_use_it() -> None:
     async with tunnel(heads, 403) as proxy:
         with pytest.raises(EngineError, match="cannot be reached"):
             await fetch("https://id.example.org/keys", proxy=proxy.url)
-        slack = Slack(SlackSettings("xoxb-1", "xapp-1", "https://slack.example.org/api/"), lambda: 0, proxy)
+        slack = SlackClient(SlackSettings("xoxb-1", "xapp-1", "https://slack.example.org/api/"), lambda: 0, proxy)
         assert await asyncio.to_thread(slack.send, "C1", letter()) == "no connection to Slack"
     assert [(one.split()[1], SIGNED_IN in one) for one in heads] == [
         ("id.example.org:443", True),

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
 from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.outbound.push import check_keys, public_key, push, seal
+from osprotocol.server.outbound.push import check_keys, encrypt_message, public_key, push
 from tests.receiving import Receiving
 from tests.server.outbound.subscriptions import AUTH, BROWSER
 
@@ -33,7 +33,7 @@ def data(text: str) -> bytes:
 def test_a_message_is_sealed_as_the_standard_says() -> None:
     """Byte for byte as in its example."""
     ours = ec.derive_private_key(int.from_bytes(data(OURS), "big"), ec.SECP256R1())
-    assert seal(TEXT, BROWSER, AUTH, ours, data(SALT)) == data(SEALED)
+    assert encrypt_message(TEXT, BROWSER, AUTH, ours, data(SALT)) == data(SEALED)
 
 
 async def test_a_push_service_learns_who_sends_and_not_what() -> None:

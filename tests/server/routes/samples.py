@@ -13,7 +13,7 @@ import httpx2
 from osprotocol import Context, TerminalError, current_step, step, workflow
 from osprotocol.server.serve import address_of, serving
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.streaming.hub import Pace
+from osprotocol.server.streaming.hub import StreamIntervals
 from tests.server.security.world import World
 
 API = "/api/v1"
@@ -125,7 +125,7 @@ async def started(made: World, name: str, value: Any = None, **more: Any) -> str
     return str(answer.json()["id"])
 
 
-QUICK = Pace(batch_s=0.005, log_s=0.01, heartbeat_s=0.05, recheck_s=30.0)
+QUICK = StreamIntervals(batch_s=0.005, log_s=0.01, heartbeat_s=0.05, recheck_s=30.0)
 
 
 @asynccontextmanager

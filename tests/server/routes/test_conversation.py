@@ -50,7 +50,7 @@ async def test_a_pending_call_stays_for_its_repetition(monkeypatch):
     async with world() as made:
         run = await made.start("operator", "api-wallet", {})
         with monkeypatch.context() as patch:
-            patch.setattr(conversation, "_HELD_MS", 1)
+            patch.setattr(conversation, "_LONG_POLL_MS", 1)
             first = (await call(made, "operator", "POST", f"/runs/{run}/calls", json={"name": "next"})).json()
         await (await made.client.get(run)).send("go")
         await made.client.clock.settle()

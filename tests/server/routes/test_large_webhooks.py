@@ -52,14 +52,14 @@ async def stalled_sender(http: Any) -> AsyncIterator[None]:
 
 
 async def test_a_slow_sender_holds_up_no_other_request(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("osprotocol.server.http.middleware.ARRIVING_BYTES", len(BODY) + 10)
+    monkeypatch.setattr("osprotocol.server.http.middleware.MAX_ARRIVING_BYTES", len(BODY) + 10)
     async with hub() as http, stalled_sender(http):
         assert await deliver(http) == 200
         assert (await http.post("/api/v1/runs", json="x" * 100_000)).status_code == 401
 
 
 async def test_the_files_have_a_limit_and_give_their_room_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("osprotocol.server.http.spool.SPOOL_BYTES", len(BODY) + 10)
+    monkeypatch.setattr("osprotocol.server.http.spool.MAX_SPOOL_BYTES", len(BODY) + 10)
     async with hub() as http:
         async with stalled_sender(http):
             assert await deliver(http) == 503
@@ -72,7 +72,7 @@ async def test_only_one_is_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("osprotocol.server.http.middleware.Spool", lambda: spool)
     monkeypatch.setattr(receivers, "check_signature", lambda *given: waiting.append(spool.size) or check(*given))
     async with hub() as http:
-        async with spool.turn:
+        async with spool.memory_lock:
             sending = asyncio.gather(*(deliver(http) for _ in range(3)))
             while spool.size < 3 * len(BODY) and not sending.done():  # noqa: ASYNC110 - the spool has no event
                 await asyncio.sleep(0)

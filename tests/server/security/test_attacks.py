@@ -471,7 +471,7 @@ async def test_ids_are_no_paths() -> None:
 
 async def test_large_bodies_together_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     """What strangers send at the same time is kept up to a limit; small requests pass all the same."""
-    monkeypatch.setattr("osprotocol.server.http.middleware.ARRIVING_BYTES", 300_000)
+    monkeypatch.setattr("osprotocol.server.http.middleware.MAX_ARRIVING_BYTES", 300_000)
     arrived, go_on = asyncio.Event(), asyncio.Event()
 
     async def slow() -> AsyncIterator[bytes]:

@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol.server.http.middleware import CONTENT_SECURITY_POLICY
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.streaming.hub import Pace
+from osprotocol.server.streaming.hub import StreamIntervals
 from tests.server.security.world import BASE, OURS, PASSWORD, RawStream, World, world
 
 pytestmark = pytest.mark.slow
@@ -305,7 +305,7 @@ async def test_a_disabled_person_is_out_at_once() -> None:
 
 def only_when_told(it: World) -> None:
     """Streams do not look by themselves after some time whether they may go on."""
-    it.app.state.shared.hub.pace = Pace(recheck_s=3_600)
+    it.app.state.shared.hub.intervals = StreamIntervals(recheck_s=3_600)
 
 
 async def test_a_revoked_token_closes_its_stream() -> None:

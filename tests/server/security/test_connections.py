@@ -18,7 +18,7 @@ from osprotocol import testing
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol.server.http import connections
 from osprotocol.server.http.connections import LOG_INTERVAL_S, ConnectionLog, ConnectionTable
-from osprotocol.server.http.middleware import ON_DISCONNECT, REQUEST_S, SecurityMiddleware
+from osprotocol.server.http.middleware import ON_DISCONNECT, REQUEST_TIMEOUT_S, SecurityMiddleware
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
 from tests.services.opening import services_of
@@ -92,7 +92,7 @@ def test_who_owes_something_for_too_long_is_late() -> None:
 @pytest.mark.parametrize("sent", HALF_SENT.values(), ids=HALF_SENT)
 async def test_strangers_who_hold_every_place_lock_nobody_out(sent: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     """With three half-sent requests for each place, most of those are ended, and a signed-in person is served."""
-    monkeypatch.setattr(connections, "CONNECTIONS", PLACES)
+    monkeypatch.setattr(connections, "DEFAULT_MAX_CONNECTIONS", PLACES)
     async with served() as (port, http):
         strangers = []
         for _ in range(3 * PLACES):
@@ -159,7 +159,7 @@ async def test_a_question_ends_with_its_connection(monkeypatch: pytest.MonkeyPat
         asking = asyncio.create_task(http.get("/api/v1/statistics"))
         await began.wait()
         asking.cancel()
-        async with asyncio.timeout(REQUEST_S / 3):
+        async with asyncio.timeout(REQUEST_TIMEOUT_S / 3):
             await ended.wait()
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from osprotocol.errors import TooManyRequestsError
 from osprotocol.server.auth.authenticator import Authenticator
-from osprotocol.server.auth.rate_limit import BUCKETS, STARTS_BURST, STARTS_PER_S, Buckets, RateLimiter, address_of
+from osprotocol.server.auth.rate_limit import BUCKETS, STARTS_BURST, STARTS_PER_S, RateLimiter, TokenBuckets, address_of
 from tests.server.security.world import OURS, PASSWORD, World, world
 
 pytestmark = pytest.mark.slow
@@ -136,7 +136,7 @@ def test_tries_come_back_with_time() -> None:
 def test_a_bucket_holds_its_rate() -> None:
     """A steady asker gets the rate, a burst gets what the bucket holds, and the wait that is told is enough."""
     clock = Seconds()
-    buckets = Buckets(STARTS_PER_S, STARTS_BURST, clock)
+    buckets = TokenBuckets(STARTS_PER_S, STARTS_BURST, clock)
     given = 0
     for _ in range(10_000):
         if not buckets.wait_s("x"):

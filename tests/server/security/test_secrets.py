@@ -19,7 +19,7 @@ from pydantic import BaseModel, Field
 from osprotocol import Context, TerminalError, connect, workflow
 from osprotocol._services.accounts.tokens import Tokens
 from osprotocol._values.redaction import MASK, redact, redact_json, redact_text
-from osprotocol.agents._streaming import as_part, send_final
+from osprotocol.agents._streaming import encode_part, send_final
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.auth import csrf, passwords
@@ -581,7 +581,7 @@ async def test_a_viewer_gets_no_secret_from_any_cursor_of_a_stream() -> None:
 
 @workflow(name="ending-with-secrets", keep_stream=True)
 async def ending_with_secrets(ctx: Context) -> None:
-    send_final("tool", "1/1", map(as_part, ["password=can", "ary"]))
+    send_final("tool", "1/1", map(encode_part, ["password=can", "ary"]))
     raise ValueError("password=canary")
 
 

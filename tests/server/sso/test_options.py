@@ -11,7 +11,7 @@ from osprotocol.cli.commands.sso import sso_settings
 from osprotocol.cli.exits import CommandError
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.settings import ProviderSettings, ProxySettings, ServerSettings
-from osprotocol.server.sso.company import check_company
+from osprotocol.server.sso.single_sign_on import check_sso_settings
 from osprotocol.server.start_checks import check_start
 from tests.services.opening import opened
 
@@ -80,7 +80,7 @@ def test_a_proxy_can_be_named_although_it_signs_nobody_in() -> None:
 def test_settings_that_cannot_work_are_refused(settings: ServerSettings, told: str) -> None:
     """Before anything listens."""
     with pytest.raises(InvalidOptionError, match=told):
-        check_company(settings)
+        check_sso_settings(settings)
 
 
 async def test_no_user_is_needed_where_a_company_has_them(tmp_path: Path) -> None:

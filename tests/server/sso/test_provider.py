@@ -294,7 +294,7 @@ async def test_a_provider_may_want_the_secret_in_the_form() -> None:
         ({"issuer": "https://evil.example"}, "calls itself"),
         ({"token_endpoint": "http://evil.example/token"}, "which is not https"),
         ({"jwks_uri": None}, "which is not https"),
-        ({"padding": "x" * documents.ANSWER_BYTES}, "larger than"),
+        ({"padding": "x" * documents.MAX_RESPONSE_BYTES}, "larger than"),
     ],
     ids=["issuer", "plain", "missing", "large"],
 )
@@ -310,12 +310,12 @@ async def test_a_provider_that_describes_itself_wrongly_is_not_used(about: dict[
 
 async def test_without_the_provider_passwords_and_links_still_work(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whether it is gone, says nothing, or something else."""
-    monkeypatch.setattr(documents, "ANSWER_S", 0.05)
+    monkeypatch.setattr(documents, "RESPONSE_TIMEOUT_S", 0.05)
     async with sso(APPROVERS) as it:
         it.issuer.silent = True
         assert "no answer within 0.05 s" in (await it.browser.get("/sign-in/sso")).text
         it.issuer.silent = False
-        monkeypatch.setattr(documents, "ANSWER_S", 10.0)
+        monkeypatch.setattr(documents, "RESPONSE_TIMEOUT_S", 10.0)
         monkeypatch.setattr(Issuer, "answer", lambda *_: (502, b"<h1>Bad gateway</h1>"))
         assert "answered 502, but not with a JSON object" in (await it.browser.get("/sign-in/sso")).text
         it.issuer.listening.close()

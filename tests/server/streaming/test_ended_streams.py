@@ -36,7 +36,7 @@ async def test_an_event_that_cannot_be_told_stops_no_stream(monkeypatch: pytest.
 
         def broken(event: Event) -> None:
             monkeypatch.setattr(hub, "_enqueue", take)
-            hub._head = event.cursor
+            hub._head_cursor = event.cursor
             raise ValueError("cannot be told")
 
         monkeypatch.setattr(hub, "_enqueue", broken)

@@ -12,8 +12,8 @@ import pytest
 from osprotocol.protocol.events import Event
 from osprotocol.server.auth.permissions import Principal, Role
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.streaming.frames import Batch, Entry
-from osprotocol.server.streaming.hub import Hub, Pace
+from osprotocol.server.streaming.frames import EncodedEvent, EventBatch
+from osprotocol.server.streaming.hub import Hub, StreamIntervals
 from osprotocol.server.streaming.subscription import MAX_BUFFERED_EVENTS, Subscription
 from osprotocol.workflow import find_workflow as _workflow
 from tests.server.routes.samples import QUICK, call, lines_of, on_a_port, started, stream, until
@@ -30,7 +30,7 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Heartbeats and looks for logs come quickly here."""
     begin = Hub.__init__
 
-    def quick(self: Hub, client: Any, settings: Any, pace: Pace | None = None) -> None:
+    def quick(self: Hub, client: Any, settings: Any, pace: StreamIntervals | None = None) -> None:
         begin(self, client, settings, pace or QUICK)
 
     monkeypatch.setattr(Hub, "__init__", quick)
@@ -191,10 +191,10 @@ async def test_revoked_token_closes_its_streams() -> None:
         token = await made.add_token("extra", "viewer", "viewer")
         live = RawStream(made.app, "/api/v1/events", {"authorization": f"Bearer {made.secrets['extra']}"})
         await live.until(b"retry:")
-        await until(lambda: made.app.state.shared.hub.streams == 1)
+        await until(lambda: made.app.state.shared.hub.stream_count == 1)
         assert (await call(made, "admin", "DELETE", f"/tokens/{token}")).status_code == 204
         await live.ended.wait()
-        assert made.app.state.shared.hub.streams == 0
+        assert made.app.state.shared.hub.stream_count == 0
         await live.close()
 
 
@@ -202,7 +202,7 @@ async def test_lost_role_closes_streams_at_the_next_look() -> None:
     """Rights that were lost without being told are found out by asking again."""
     async with world() as made:
         hub: Hub = made.app.state.shared.hub
-        hub.pace = Pace(recheck_s=0.01)
+        hub.intervals = StreamIntervals(recheck_s=0.01)
         live = RawStream(made.app, "/api/v1/events", {"authorization": f"Bearer {made.secrets['viewer']}"})
         await live.until(b"retry:")
         await made.services.users.change("viewer", disabled=True, by="setup")
@@ -234,7 +234,7 @@ async def test_limits() -> None:
         await again.until(b"retry:")
         for live in (*opened, third, again):
             await live.close()
-        assert made.app.state.shared.hub.streams == 0
+        assert made.app.state.shared.hub.stream_count == 0
 
 
 async def test_limited_token_sees_its_workflows_only() -> None:
@@ -285,10 +285,12 @@ async def test_pages_of_events() -> None:
 # ----------------------------------------------------------------- the parts by themselves
 
 
-def events(count: int) -> Batch:
+def events(count: int) -> EventBatch:
     """So many events of a run."""
     at = datetime(2026, 1, 1, tzinfo=UTC)
-    return Batch([Entry(Event(run_id="r", number=n, cursor=n, type="run.status", at=at)) for n in range(1, count + 1)])
+    return EventBatch(
+        [EncodedEvent(Event(run_id="r", number=n, cursor=n, type="run.status", at=at)) for n in range(1, count + 1)]
+    )
 
 
 async def test_a_client_that_is_up_to_date_gets_any_number_at_once() -> None:
@@ -331,7 +333,7 @@ class StuckStream(RawStream):
 
 async def test_a_client_that_does_not_read_loses_its_place_and_others_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its connection closes, and another stream misses nothing."""
-    monkeypatch.setattr("osprotocol.server.streaming.stream._STUCK_S", 0.01)
+    monkeypatch.setattr("osprotocol.server.streaming.stream._DRAIN_TIMEOUT_S", 0.01)
     async with world(MANY) as made:
         headers = {"authorization": f"Bearer {made.secrets['operator']}"}
         stuck, read = (kind(made.app, "/api/v1/events", headers) for kind in (StuckStream, RawStream))
@@ -357,7 +359,7 @@ async def test_a_slow_client_is_reset() -> None:
             subscription.put(events(MAX_BUFFERED_EVENTS))
         await slow.ended.wait()
         assert slow.received.endswith(b'event: reset\ndata: {"reason":"too-slow"}\n\n')
-        assert made.app.state.shared.hub.resets == 1
+        assert made.app.state.shared.hub.reset_count == 1
 
 
 async def test_nothing_is_read_for_nobody() -> None:

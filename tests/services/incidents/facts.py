@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager
 from datetime import timedelta
 
 from osprotocol import Context, Limit, RunOptions, Timeout, current_step, step, task, workflow
+from osprotocol._services.incidents.health_snapshot import take_health_snapshot
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import take_survey
 from osprotocol._services.webhooks.receivers import Receiver
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.messages import compose_message
@@ -33,7 +33,7 @@ class OnCall(Office):
 
     async def incidents(self):
         await self.beat()
-        return find_incidents(await take_survey(self.engine.database))
+        return find_incidents(await take_health_snapshot(self.engine.database))
 
     async def kinds(self):
         return [(one.kind, one.count, one.severity) for one in await self.incidents()]

@@ -14,7 +14,7 @@ from osprotocol._services.incidents.alerts import (
     transition,
 )
 from osprotocol._services.incidents.incident import Incident
-from osprotocol._services.notifications.problems import Problem
+from osprotocol._services.notifications.problems import OperatorProblem
 
 BACKLOG = Incident("backlog", "default", 100, None, "warning", "100 runs wait", "add workers", "queues")
 EASED = replace(BACKLOG, severity="info")
@@ -93,7 +93,7 @@ def test_a_notification_is_due_as_the_table_says(stored, incident, now_s, summar
     ("before", "after"), [(PENDING, FIRING), (INTERRUPTED, RESOLVING), (FIRING, None), (RESOLVING, None)]
 )
 def test_a_sent_notification_fires_or_resolves_only_its_alert(before, after):
-    sent = Problem(BACKLOG.summary, "", "", incident=BACKLOG.key)
+    sent = OperatorProblem(BACKLOG.summary, "", "", incident=BACKLOG.key)
     alerts = mark_notified({BACKLOG.key: before, "other": before}, [sent])
     assert (alerts.get(BACKLOG.key), alerts["other"]) == (after, before)
 

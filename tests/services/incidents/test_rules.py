@@ -10,10 +10,10 @@ import pytest
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._lifecycle.state import RunState
 from osprotocol._services.incidents import alerts
-from osprotocol._services.incidents.incident import Kind
+from osprotocol._services.incidents.health_snapshot import HealthSnapshot
+from osprotocol._services.incidents.incident import IncidentKind
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.silences import Silence
-from osprotocol._services.incidents.survey import Survey
+from osprotocol._services.incidents.silent_runs import SilentRun
 from osprotocol.protocol._pauses import PauseInfo
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.events import WorkerInfo
@@ -25,7 +25,7 @@ EARLIER, HOUR_MS = NOW - timedelta(hours=1), 3_600_000
 WORKER = WorkerInfo(
     id="w", name="host", status="alive", started_at=NOW, seen_at=NOW, workflows=("pay",), queues=("default",), runs=0
 )
-HUNG = Silence("r", "pay", "pay", from_datetime(EARLIER), 1_000_000)
+HUNG = SilentRun("r", "pay", "pay", from_datetime(EARLIER), 1_000_000)
 OVERDUE = ScheduleInfo(
     name="nightly", workflow="pay", rule="@daily", created_at=NOW, overdue_since=EARLIER, problem="is overdue: why"
 )
@@ -33,7 +33,7 @@ OVERDUE = ScheduleInfo(
 
 def survey(figures=None, *, has_worker=True, at=NOW, **facts):
     lane = QueueHealth(workflow="pay", queue="default", workers=("w",) * has_worker, **(figures or {}))
-    return Survey(at, [lane], [WORKER] * has_worker, ["default"] * has_worker, **facts)
+    return HealthSnapshot(at, [lane], [WORKER] * has_worker, ["default"] * has_worker, **facts)
 
 
 def kinds(found):
@@ -55,7 +55,7 @@ def minutes(first, last):
 
 def test_the_manual_lists_each_kind():
     text = (Path(__file__).parents[3] / "docs" / "reference" / "incidents.md").read_text(encoding="utf-8")
-    assert sorted(re.findall(r"^\| `([a-z-]+)` \|", text, re.MULTILINE)) == sorted(get_args(Kind))
+    assert sorted(re.findall(r"^\| `([a-z-]+)` \|", text, re.MULTILINE)) == sorted(get_args(IncidentKind))
 
 
 def test_a_busy_day_sends_nothing():
@@ -87,7 +87,7 @@ def test_a_backlog_follows_from_hung_steps_only_if_they_hold_most_slots(executin
 
 def backlog_of(*lanes, at=NOW, worker=WORKER):
     figures = {"workers": ("w",), "ready": 5, "oldest_wait_ms": HOUR_MS}
-    return Survey(at, [QueueHealth(workflow=name, queue=queue, **figures) for name, queue in lanes], [worker])
+    return HealthSnapshot(at, [QueueHealth(workflow=name, queue=queue, **figures) for name, queue in lanes], [worker])
 
 
 def test_each_slow_queue_is_one_incident():
@@ -157,7 +157,7 @@ def test_a_webhook_is_a_warning_while_messages_wait(state, text, severity):
 
 def test_a_queue_without_a_worker_explains_the_schedules_of_all_its_workflows():
     lanes = [QueueHealth(workflow=name, queue="default", ready=1) for name in ("mail", "pay")]
-    assert kinds(Survey(NOW, lanes, [], schedules=[OVERDUE])) == [("no-worker", "critical", "schedule")]
+    assert kinds(HealthSnapshot(NOW, lanes, [], schedules=[OVERDUE])) == [("no-worker", "critical", "schedule")]
 
 
 def test_a_hang_is_not_resolved_by_a_retry_that_hangs_too():

@@ -16,7 +16,7 @@ from osprotocol._lifecycle.state import Decision, RunState
 from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
-from osprotocol._text.refusals import TEXT_IS_TRUE, is_refusal
+from osprotocol._text.refusals import TEXT_IS_TRUE, sounds_like_no
 from osprotocol._values.json import decode
 from osprotocol._values.large import is_large
 from osprotocol.errors import RequestNotFoundError
@@ -88,7 +88,7 @@ def log_answer(transaction: Transaction, command: c.Command, decision: Decision)
     answer = decode(decision.reply.answer)
     if isinstance(command, c.Vote):
         level, description = "info", str(answer)
-    elif is_refusal(answer):
+    elif sounds_like_no(answer):
         level, description = "warning", f"the text {answer[:40]!r}, not False; {TEXT_IS_TRUE}"
     else:
         return  # Other answers may be private, and logs reach more readers than requests do.

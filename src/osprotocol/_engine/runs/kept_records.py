@@ -35,11 +35,11 @@ from osprotocol._runtime.stored.markers import announces_checkpoints
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
-from osprotocol.errors import InvalidOptionError, InvalidTransitionError, _prices
+from osprotocol.errors import InvalidOptionError, InvalidTransitionError, _consequences
 from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.run import RunStatus
 
-_USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_prices.FORK}"
+_USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_consequences.FORK}"
 _BEGUN_EVENT_TYPES = ("step.started", "step.retrying", "step.completed", "step.failed", "child.started")
 """The types of the events which show that a step or child run has begun."""
 
@@ -303,7 +303,7 @@ def _check_no_saga_is_open(kept: list[Event], after_step: str) -> None:
     for block in read_journal(kept).saga_blocks().values():
         if block.is_open:
             problem = "ended while a saga was open, and a fork cannot keep a part of a saga"
-            advice = f"name a step outside it, or none to begin anew, but check first: {_prices.FORK}"
+            advice = f"name a step outside it, or none to begin anew, but check first: {_consequences.FORK}"
             raise InvalidOptionError("after_step", f"{after_step!r} {problem}; {advice}")
 
 
@@ -323,7 +323,7 @@ def _named_step(events: list[Event], history: History, after_step: str) -> Recor
         problem = "is not a completed step of the run" if not ended else "matches several steps; use the step's key"
         raise InvalidOptionError("after_step", f"{after_step!r} {problem}; 'osp show' lists the steps")
     if ended[0].failure is not None:
-        advice = f"name an earlier step, or retry the run ({_prices.FORK}; {_prices.RETRY})"
+        advice = f"name an earlier step, or retry the run ({_consequences.FORK}; {_consequences.RETRY})"
         raise InvalidOptionError("after_step", f"{after_step!r} failed; {advice}")
     return ended[0]
 

@@ -42,7 +42,7 @@ from osprotocol._store.rows import LogRow, run_of_row
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
-from osprotocol.errors import InvalidTransitionError, _prices
+from osprotocol.errors import InvalidTransitionError, _consequences
 from osprotocol.protocol.run import RunStatus
 
 CouldDecide = Callable[[RequestState], bool]
@@ -243,7 +243,9 @@ class DecisionReview:
             return not _was_stopped(child) and self.has_decisions(child)
         # The audit records outlive the run, and show a vote in it or a finding of `decided_children`.
         if self._transaction.rows("decision_of_deleted_run", run_id):
-            advice = f"this child run cannot ask for its approval again; fork from an earlier step ({_prices.FORK})"
+            advice = (
+                f"this child run cannot ask for its approval again; fork from an earlier step ({_consequences.FORK})"
+            )
             raise InvalidTransitionError(run_id, "fork", "deleted", advice)
         if run_id:  # without an id, a person has supplied the result
             self._warnings[f"child run {record.name} was deleted, so no approval in it is requested again"] = None
@@ -296,7 +298,7 @@ def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, d
         if loses_rollback or (keeps_undo and block in blocks_with_dropped):
             advice = (
                 f"a saga of run {run.id} has ended, and rests on a decision that would have to "
-                f"be made again; fork from a step before that saga, but check first: {_prices.FORK}"
+                f"be made again; fork from a step before that saga, but check first: {_consequences.FORK}"
             )
             raise InvalidTransitionError(copied.id, "be repeated", copied.status.value, advice)
 

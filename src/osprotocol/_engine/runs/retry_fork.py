@@ -40,7 +40,7 @@ from osprotocol._runtime.replay.records import PreviousRun
 from osprotocol._store import decisions, message_scope
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
-from osprotocol._tracing.contexts import after
+from osprotocol._tracing.contexts import cause_after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import AlreadyRetriedError, InvalidTransitionError
@@ -212,7 +212,7 @@ def _start_command(
         limit_source=state.limit_source,
         head_start=state.head_start,
         # The new run begins its own trace, with a link to that of the source.
-        trace_context=after(state.trace_context),
+        trace_context=cause_after(state.trace_context),
         format=_successor_format(transaction, state, review),
         queue=state.queue,
         keep_us=state.keep_us,

@@ -36,9 +36,9 @@ from osprotocol._store.reader import last_successor
 from osprotocol._store.rows import run_of_row
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
-from osprotocol.errors import InvalidTransitionError, _prices
+from osprotocol.errors import InvalidTransitionError, _consequences
 
-_UNDO_BY_HAND = f"check what is left of that work and undo it by hand, then start a new run ({_prices.NEW_RUN})"
+_UNDO_BY_HAND = f"check what is left of that work and undo it by hand, then start a new run ({_consequences.NEW_RUN})"
 """The advice if a retry is rejected. `_prices.NEW_RUN` is the warning that a new run repeats all work."""
 
 # ------------------------------------------------------- undos that have not run

@@ -277,7 +277,7 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
     # The last two are `settled_at`, up to which ticks are accounted for, and `next_at`, which is still unknown.
     schedule = Schedule(new.name, new.workflow, rule, zone, input_json, options_json, new.overlap, since, now, None)
     # The flag says that the cleanup timeout was explicitly set to its default of ten seconds.
-    return schedule._replace(has_own_cleanup_timeout=options._has_own_ten_seconds or None)
+    return schedule._replace(has_own_cleanup_timeout=options._has_explicit_default_timeout or None)
 
 
 def _stored_options(options: RunOptions) -> str:
@@ -285,7 +285,7 @@ def _stored_options(options: RunOptions) -> str:
 
     Old releases only: up to 0.5.0, they would reject that flag in the JSON.
     """
-    stored = options._with_default_cleanup_timeout() if options._has_own_ten_seconds else options
+    stored = options._with_default_cleanup_timeout() if options._has_explicit_default_timeout else options
     return encode(stored.to_wire())
 
 

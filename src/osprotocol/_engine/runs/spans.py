@@ -5,8 +5,8 @@ short *start span* is the parent of the later spans, and its context is stored i
 has a start span of its own. The process that commits a change exports its span after the commit, so a change that was
 rolled back has no span, and none is exported twice.
 
-Until the start span begins, `RunState.trace_context` may hold the context of whatever caused the run. `has_begun` in
-`_tracing/contexts.py` tells the two apart.
+Until the start span begins, `RunState.trace_context` may hold the context of whatever caused the run. `has_start_span`
+in `_tracing/contexts.py` tells the two apart.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.core.spans import attributes_of
 from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.transaction import Change, Transaction
-from osprotocol._tracing.contexts import has_begun
+from osprotocol._tracing.contexts import has_start_span
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.json import decode
@@ -66,7 +66,7 @@ class RunSpans:
         for run in transaction.dirty_runs:
             if not run.events or (run.before is not None and run.before.is_final):
                 continue
-            if not has_begun(run.state.trace_context):
+            if not has_start_span(run.state.trace_context):
                 with self._errors.guard(f"cannot trace workflow {run.state.workflow!r}"):
                     self._begin(tracer, run, transaction.now)
             # The answers in a new run are copies, made by a retry or fork, and get no spans.
@@ -121,7 +121,7 @@ class RunSpans:
                 parent = state.trace_context
             elif is_new and event.type not in _FINAL_EVENT_TYPES:
                 continue  # The waits in a new run are copies, made by a retry or fork.
-            elif parent is not None and has_begun(parent):
+            elif parent is not None and has_start_span(parent):
                 self._export_instant_span(tracer, parent, state, event)
 
     def _export_instant_span(self, tracer: Tracer, parent: str, state: RunState, event: Event) -> None:

@@ -46,8 +46,8 @@ from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.rows import RUN_KEY, run_of_row
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
-from osprotocol._tracing.contexts import given_context, under
-from osprotocol._tracing.provider import API, caller_context
+from osprotocol._tracing.contexts import caller_context_override, cause_under
+from osprotocol._tracing.provider import OTEL_TRACE_MODULE, caller_context
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expand_placeholder, placeholder_for
 from osprotocol.engine import Acting, inherited_starters
@@ -127,7 +127,7 @@ class StartCommands:
             start = _with_deciding_callbacks(start, options, declared)
         cancel = options.cancel or declared.cancel
         # The stored policy cannot show that a cleanup timeout which equals the default was set explicitly.
-        if cancel is not None and cancel._has_own_ten_seconds:  # Ten seconds is the default.
+        if cancel is not None and cancel._has_explicit_default_timeout:  # Ten seconds is the default.
             start = start._replace(has_own_cleanup_timeout=True)
         if limit := options.limit or declared.limit:
             start = _with_limit(start, workflow, data, limit, is_declared=options.limit is None)
@@ -192,9 +192,9 @@ def _labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -
 def _under_current_span() -> str | None:
     """Return the trace context that makes a new run a child of the caller's span; None outside of a span."""
     # There can be no span unless the application has imported OpenTelemetry, or a context was passed in.
-    may_be_traced = API in sys.modules or given_context.get()
+    may_be_traced = OTEL_TRACE_MODULE in sys.modules or caller_context_override.get()
     context = caller_context() if may_be_traced else None
-    return context and under(context)
+    return context and cause_under(context)
 
 
 def _with_limit(

@@ -22,7 +22,7 @@ from pydantic_core import from_json
 
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
-from osprotocol._text.excerpts import EXCERPT_CHARACTERS, VALUE_CHARACTERS, cut, leaves
+from osprotocol._text.excerpts import MAX_EXCERPT_CHARACTERS, MAX_VALUE_CHARACTERS, leaves, truncate_line
 from osprotocol._values.json import decode_or, encode
 from osprotocol._values.large import large_value_in
 from osprotocol._values.redaction import MASK, mask_declared_secrets, redact, secrets_schema_of
@@ -118,12 +118,12 @@ class ArgumentSearch:
             # The sort is stable, so this moves the values that contain the word to the front.
             leaf_values.sort(key=lambda leaf: word not in leaf.text.lower())
         # Each value is labeled with the last key of its path, if it has a path. A value takes at least one character,
-        # so `EXCERPT_CHARACTERS` also bounds how many values can fit.
+        # so `MAX_EXCERPT_CHARACTERS` also bounds how many values can fit.
         assignments = (
-            f"{path.rpartition('.')[2]}={cut(leaf_text, VALUE_CHARACTERS)}".removeprefix("=")
-            for path, leaf_text in islice(leaf_values, EXCERPT_CHARACTERS)
+            f"{path.rpartition('.')[2]}={truncate_line(leaf_text, MAX_VALUE_CHARACTERS)}".removeprefix("=")
+            for path, leaf_text in islice(leaf_values, MAX_EXCERPT_CHARACTERS)
         )
-        return cut(", ".join(assignments), EXCERPT_CHARACTERS)
+        return truncate_line(", ".join(assignments), MAX_EXCERPT_CHARACTERS)
 
     def _redacted(self, reader: Reader, workflow: str, value: Any) -> Any:
         """Return a run's arguments with all secrets masked.

@@ -202,7 +202,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
         large=large,
     )
     if event.value and contains_metadata(event.value):
-        return converted._with_annex_of(event.value)  # keeps the type metadata of the stored value
+        return converted._with_type_metadata_of(event.value)  # keeps the type metadata of the stored value
     return converted
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from osprotocol._engine.views.snapshots import wire_request
-from osprotocol._foundation.ids import id_ending, typed_id
+from osprotocol._foundation.ids import normalize_id, parse_id_suffix
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.interface import Reader
 from osprotocol._store.rows import RUN_KEY
@@ -32,9 +32,9 @@ def find_run(reader: Reader, run_id: str) -> RunState:
     """
     run = reader.find(run_id)
     if run is None and run_id:
-        # ``find_ids`` searches by prefix. `id_ending` returns nothing for a text that cannot be a short id.
+        # ``find_ids`` searches by prefix. `parse_id_suffix` returns nothing for a text that cannot be a short id.
         matches = tuple(match for (match,) in reader.rows("find_ids", (run_id,)))
-        if not matches and (ending := id_ending(run_id)):
+        if not matches and (ending := parse_id_suffix(run_id)):
             matches = tuple(sorted(match for (match,) in reader.rows("find_ids_by_ending", (ending,))))
         if len(matches) > 1:
             raise AmbiguousRunIdError(run_id, matches)
@@ -56,8 +56,8 @@ def find_each(reader: Reader, run_ids: Sequence[str], find: RunFinder) -> dict[s
 
     def find_or_error(run_id: str) -> RunState | OSProtocolError:
         try:
-            # `typed_id` accepts an id in any letter case.
-            return find(reader, typed_id(run_id))
+            # `normalize_id` accepts an id in any letter case.
+            return find(reader, normalize_id(run_id))
         except OSProtocolError as error:
             return error
 

@@ -81,7 +81,7 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], has_b
         except Exception as raised:  # noqa: BLE001 - one schedule must not hide the others
             error = describe(raised)
     problem = None if schedule.paused_at else _problem(schedule, error, overdue_at is not None, served_workflows)
-    # `_with_annex_of`, at the end, attaches the type metadata of the input, which `decode` drops.
+    # `_with_type_metadata_of`, at the end, attaches the type metadata of the input, which `decode` drops.
     return ScheduleInfo(
         name=schedule.name,
         workflow=schedule.workflow,
@@ -103,7 +103,7 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], has_b
         paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
         paused_by=schedule.paused_by,
         created_at=to_datetime(schedule.created_at),
-    )._with_annex_of(schedule.input)
+    )._with_type_metadata_of(schedule.input)
 
 
 def split_schedule_problem(problem: str) -> tuple[str, str]:

@@ -29,9 +29,9 @@ from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
-from osprotocol.errors import CorruptDatabaseError, _prices
+from osprotocol.errors import CorruptDatabaseError, _consequences
 from osprotocol.protocol import events as wire
-from osprotocol.protocol._previews import Holder, whole_bytes, with_damage, with_value
+from osprotocol.protocol._previews import Holder, bytes_to_inline, with_damage, with_value
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
@@ -98,7 +98,8 @@ class StoredUpdate(Update):
         # Only an answer can be a large value. An open request has an answer only after a worker has rejected it, so
         # this rarely reads anything.
         return [
-            with_whole_value(self._reader, request) if whole_bytes(request) else request for request in wire_requests
+            with_whole_value(self._reader, request) if bytes_to_inline(request) else request
+            for request in wire_requests
         ]
 
     def attention_below(self) -> list[tuple[str, str, str]]:
@@ -132,7 +133,7 @@ def with_whole_value(reader: Reader, holder: Holder) -> Holder:
     assert holder.large is not None, "only for holders of a large value"
     try:
         data = reader.large_value(holder.large.digest)
-        return with_value(holder, decode(data))._with_annex_of(data)  # keeps the value's type metadata
+        return with_value(holder, decode(data))._with_type_metadata_of(data)  # keeps the value's type metadata
     except CorruptDatabaseError as damage:
         return with_damage(holder, damage)
 
@@ -241,7 +242,7 @@ def _why_unclaimed(reader: Reader, state: RunState) -> str | None:
 
 
 def _describe_abandoned_thread(state: RunState) -> str:
-    consequence = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
+    consequence = "" if state.saga is None else f" ({_consequences.FORCE_IN_SAGA})"
     return (
         f"step {state.abandoned_step!r} was given up, but its thread still executes and keeps the run's slot under "
         f"its limit; wait, restart its worker, or free the slot with 'osp cancel {state.id} --force'{consequence}"

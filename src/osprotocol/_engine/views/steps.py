@@ -293,8 +293,8 @@ def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
         "error": error,
         "attempts": attempts,
     }
-    # `_with_annex_of` attaches the event's type metadata to the record, since `data` is plain JSON.
-    return record.model_copy(update=ended_fields)._with_annex_of(event.value)
+    # `_with_type_metadata_of` attaches the event's type metadata to the record, since `data` is plain JSON.
+    return record.model_copy(update=ended_fields)._with_type_metadata_of(event.value)
 
 
 def _error_info(error_fields: dict[str, Any], event_data: dict[str, Any]) -> ErrorInfo:

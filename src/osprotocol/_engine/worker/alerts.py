@@ -29,7 +29,7 @@ from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.quorum import ApproverProblem, Roster
 from osprotocol._store.transaction import Change
-from osprotocol._text.alerts import Alerts, Cause
+from osprotocol._text.alerts import Alerts, FailureCause
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode
 from osprotocol.workflow import known_workflows
@@ -132,7 +132,7 @@ class AlertReporter:
             return
         error = decode(state.error)
         # Without the exception, only the name of its type is known.
-        cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
+        cause = FailureCause(None, error["type"]) if exception is None else cause_of(exception)
         self._alerts.failed(state.id, state.workflow, error["type"], error["message"], cause)
 
     def _report_tries(self, state: RunState, events: list[Event]) -> None:

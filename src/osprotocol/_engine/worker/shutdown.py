@@ -7,8 +7,8 @@
 
 Python cannot stop a thread, so a step that was given up could overlap with its retry. If osprotocol ends the process
 itself (`process_exit.is_ours`), as in `osp`, the worker prevents that by *keeping* such runs until the process exits.
-Otherwise it releases them at once. `process_exit` (`_foundation/exit.py`) calls its `program_killers` and `releases` at
-that exit.
+Otherwise it releases them at once. `process_exit` (`_foundation/exit.py`) calls its `subprocess_killers` and `releases`
+at that exit.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Shutdown:
         """
         if process_exit.is_ours and sys.platform == "linux":
             self._subprocesses = StepSubprocesses(self._worker)
-            process_exit.program_killers.append(self._subprocesses.kill)
+            process_exit.subprocess_killers.append(self._subprocesses.kill)
 
     @property
     def has_begun(self) -> bool:
@@ -123,7 +123,7 @@ class Shutdown:
         worker.threads.shutdown(wait=False)
         await worker.processes.close(self.remaining_s)
         # Steps that were given up may still have threads, for which the process must not wait at its exit.
-        process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up
+        process_exit.has_abandoned_steps |= process_exit.is_ours and worker.running.has_given_up
 
     def close_store(self) -> None:
         """Close the store, unless the worker keeps runs. Those are released only when the process ends."""

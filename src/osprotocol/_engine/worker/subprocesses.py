@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._foundation.clock import US_PER_S, stand_still
+from osprotocol._foundation.clock import US_PER_S, blocking_sleep
 
 _MARKER_VARIABLE = "_OSP_WORKER_PID"
 """An environment variable that subprocesses inherit. It identifies one as ours even after its parent has ended."""
@@ -129,7 +129,7 @@ class StepSubprocesses:
             for pid in pids:
                 with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signal.SIGKILL)
-            stand_still(_ROUND_INTERVAL_S)  # a blocking sleep
+            blocking_sleep(_ROUND_INTERVAL_S)  # a blocking sleep
 
     def _find_and_remember(self) -> list[int]:
         """Return the ids of the live subprocesses to kill, parents first, and add them to `_seen`."""

@@ -110,10 +110,10 @@ class System(Protocol):
     def start_supervised(self, command: Sequence[str], environment: Mapping[str, str]) -> Supervised:
         """Start a child process that shares our terminal and can be stopped gracefully, as `cli/reload.py` needs.
 
-        The child must call `heed_supervisor`.
+        The child must call `listen_for_stop`.
         """
 
-    def heed_supervisor(self) -> None:
+    def listen_for_stop(self) -> None:
         """In a child of `start_supervised`, arrange to receive SIGTERM when the parent calls `ask_to_stop`."""
 
     def silence_signal_wakeups(self) -> None:
@@ -142,7 +142,7 @@ class System(Protocol):
     def hides_typed_line(self, descriptor: int) -> bool:
         """Return whether a terminal reads a line without showing it, as for a password."""
 
-    def can_write_at_once(self, descriptor: int) -> bool:
+    def can_write_without_blocking(self, descriptor: int) -> bool:
         """Return whether a line can be written without blocking on a full pipe."""
 
     def is_broken_pipe(self, error: OSError) -> bool:

@@ -211,7 +211,7 @@ def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> 
     return Supervised(process, process.terminate)
 
 
-def heed_supervisor() -> None:
+def listen_for_stop() -> None:
     """Do nothing, because the parent sends a real signal."""
 
 
@@ -267,7 +267,7 @@ def hides_typed_line(descriptor: int) -> bool:
     return bool(modes & termios.ICANON) and not modes & termios.ECHO
 
 
-def can_write_at_once(descriptor: int) -> bool:
+def can_write_without_blocking(descriptor: int) -> bool:
     return bool(select.select([], [descriptor], [], 0)[1])
 
 

@@ -50,7 +50,7 @@ _READ_RIGHTS = 0x1 | 0x8000_0000
 _DEVICE = re.compile(r"(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[1-9¹²³]) *(\..*)?", re.IGNORECASE)
 
 _NEEDED_RESOLUTION_S = 1e-6
-_STOP_MUTEX = "_OSP_STOP_MUTEX"
+_STOP_MUTEX_VARIABLE = "_OSP_STOP_MUTEX"
 """The environment variable that gives a supervised process the name of its stop mutex; see `start_supervised`."""
 _PLAIN_ARGUMENT = re.compile(r"[\w./\\][\w./\\:=+-]*", re.ASCII)
 _SINGLE_QUOTES = re.compile("['\u2018-\u201b]")
@@ -78,7 +78,7 @@ def why_untrusted(place: Path) -> str | None:
 
 def access_to(file: Path) -> Access:
     # A private folder does not protect an open file in it: by default, users may pass through any folder.
-    others = _others_admitted_to(file)
+    others = _other_sids_with_access(file)
     names = ", ".join(map(win32.account_name, others))
     # These options of `icacls` drop the inherited permissions, and give this user full control.
     only_for_me = f"/inheritance:r /grant:r *{win32.own_sid(win32.TOKEN_USER)}:F"
@@ -92,14 +92,14 @@ def access_to(file: Path) -> Access:
     )
 
 
-def _others_admitted_to(file: Path) -> list[str]:
-    """Return the SIDs that may read or write a file, apart from the owner's aliases and `_private_circle`."""
+def _other_sids_with_access(file: Path) -> list[str]:
+    """Return the SIDs that may read or write a file, apart from the owner's aliases and `_trusted_sids`."""
     grants = win32.security_of(file.resolve()).grants
     admitted = {sid for sid, rights in grants if rights & (_READ_RIGHTS | _WRITE_RIGHTS)}
-    return sorted(admitted - {*_private_circle(), *_OWNER_ALIASES})
+    return sorted(admitted - {*_trusted_sids(), *_OWNER_ALIASES})
 
 
-def _private_circle() -> tuple[str, ...]:
+def _trusted_sids() -> tuple[str, ...]:
     """Return the SIDs that may open a private file, as in a user's profile: the user, the system and administrators."""
     return win32.own_sid(win32.TOKEN_USER), _SYSTEM, _ADMINISTRATORS
 
@@ -109,7 +109,7 @@ def _private_sddl(*, is_folder: bool = False) -> str:
     # "O:" sets the owner, "D:P" blocks inherited permissions, and "(A;;FA;;;SID)" allows full access. "OICI" makes a
     # folder pass an entry on to the files and folders created in it.
     inheritance = "OICI" if is_folder else ""
-    grants = "".join(f"(A;{inheritance};FA;;;{sid})" for sid in _private_circle())
+    grants = "".join(f"(A;{inheritance};FA;;;{sid})" for sid in _trusted_sids())
     return f"O:{win32.own_sid(win32.TOKEN_USER)}D:P{grants}"
 
 
@@ -127,10 +127,10 @@ def share_like(original: Path, copy: Path) -> None:
 
 def protect_like(database: Path, companions: Sequence[Path]) -> None:
     # The companions inherit their folder's permissions, and all users can write to a folder like C:\projects.
-    if _others_admitted_to(database):
+    if _other_sids_with_access(database):
         return
     for file in companions:
-        if _others_admitted_to(file):
+        if _other_sids_with_access(file):
             win32.set_permissions(file, _private_sddl())
 
 
@@ -179,16 +179,16 @@ def raise_descriptor_limit(wanted: int) -> None:
 def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> Supervised:
     # Windows cannot send SIGTERM: `terminate` kills the child outright, and Ctrl-Break needs a console and would also
     # end the subprocesses of steps. Instead, the parent holds a mutex, and releases it to request a stop. A thread in
-    # the child (`heed_supervisor`) waits for the mutex and then raises SIGTERM.
+    # the child (`listen_for_stop`) waits for the mutex and then raises SIGTERM.
     mutex_name = f"osprotocol-stop-{os.getpid()}"
     with ExitStack() as cleanup:
         cleanup.callback(win32.release_mutex, win32.hold_mutex(mutex_name))
-        process = subprocess.Popen(command, env={**environment, _STOP_MUTEX: mutex_name})
+        process = subprocess.Popen(command, env={**environment, _STOP_MUTEX_VARIABLE: mutex_name})
         return Supervised(process, cleanup.pop_all().close)
 
 
-def heed_supervisor() -> None:
-    mutex_name = os.environ.pop(_STOP_MUTEX)
+def listen_for_stop() -> None:
+    mutex_name = os.environ.pop(_STOP_MUTEX_VARIABLE)
 
     def wait_for_stop() -> None:
         win32.hold_mutex(mutex_name)
@@ -280,7 +280,7 @@ def hides_typed_line(descriptor: int) -> bool:
     return False  # `getpass` reads single keys, and changes no mode of the console
 
 
-def can_write_at_once(descriptor: int) -> bool:
+def can_write_without_blocking(descriptor: int) -> bool:
     return not stat.S_ISFIFO(os.fstat(descriptor).st_mode)  # `select` takes only sockets
 
 

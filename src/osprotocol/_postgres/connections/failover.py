@@ -22,7 +22,7 @@ from collections.abc import Callable
 from math import inf
 from typing import Final
 
-from osprotocol._foundation.clock import monotonic_s, stand_still
+from osprotocol._foundation.clock import blocking_sleep, monotonic_s
 from osprotocol._postgres.connections.connection import Connection, CutError, translating_errors
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineError, StoreError
@@ -63,7 +63,7 @@ def open_first_connection(connect: Callable[[], Connection], set_up: Callable[[C
                 raise
         else:
             return connection
-        stand_still(_RETRY_EVERY_S)
+        blocking_sleep(_RETRY_EVERY_S)
 
 
 class Failover:

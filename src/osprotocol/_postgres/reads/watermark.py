@@ -23,7 +23,7 @@ from __future__ import annotations
 import threading
 from typing import Final, NamedTuple
 
-from osprotocol._foundation.clock import monotonic_s, stand_still
+from osprotocol._foundation.clock import blocking_sleep, monotonic_s
 from osprotocol._postgres.connections.connection import Connection
 
 _COMMIT_WAIT_S: Final = 0.2
@@ -124,7 +124,7 @@ class Watermark:
             is_stale = first_horizon.server != previous.server or now - self._advanced_at > _STALE_AFTER_S
             while is_stale and self.event_id < first_horizon.last_id and monotonic_s() < now + _COMMIT_WAIT_S:
                 # This sleeps in the calling thread.
-                stand_still(0.005)
+                blocking_sleep(0.005)
                 self.horizon = self.horizon.next(connection)
             self._advanced_at = now
             return self.event_id

@@ -176,7 +176,7 @@ class _NamedCall(NamedTuple):
             if recorded_count is None or recorded_count == len(given) - len(added):
                 yield from self._changes_besides(added, recorded)
         # `extra` is the name of the function's ``**kwargs``.
-        has_one_parameter = len(declared) == 1 and self.parameters.extra is None
+        has_one_parameter = len(declared) == 1 and self.parameters.var_keyword is None
         # If the function takes only one argument, nothing else can have changed.
         if recorded_count is None and has_one_parameter and declared == tuple(given):
             yield set(given)

@@ -18,7 +18,7 @@ from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.summaries import Accepts
 from osprotocol._values.json import decode
-from osprotocol.errors import _prices
+from osprotocol.errors import _consequences
 
 PATCH_ADVICE = (
     'Put the new code under `if ctx.patched("NAME"):`, and the old code, with its old steps, under `else:`; '
@@ -123,6 +123,6 @@ def decorator_advice(edits: Iterable[Edit]) -> Iterator[str]:
             # `_prices.IGNORE_CHANGES` states the consequence of the option. It comes first, so that no shortened text
             # offers the option without it.
             yield (
-                f"{condition}, {_prices.IGNORE_CHANGES}, if you give {edit.new} {line}. "
+                f"{condition}, {_consequences.IGNORE_CHANGES}, if you give {edit.new} {line}. "
                 "That suits a reworded text, but never an offset, an id or an amount"
             )

@@ -34,7 +34,7 @@ from osprotocol._runtime.stored.events import ACCEPTED_CRASH, ACCEPTED_RENAME
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading
 from osprotocol._values.redaction import mask_declared_secrets, redact, secrets_schema_of
-from osprotocol.errors import InvalidValueError, _prices
+from osprotocol.errors import InvalidValueError, _consequences
 from osprotocol.protocol.large import preview
 
 INPUT_KEY = "input"
@@ -49,13 +49,13 @@ _ACCEPT_EFFECT_BY_NAME = {
     INPUT_KEY: "to continue without these fields",
     ACCEPTED_RENAME: "to lose the stored value",
     ACCEPTED_CRASH: (
-        f"to continue with this code ({_prices.ACCEPT_AFTER_CRASH}). "
+        f"to continue with this code ({_consequences.ACCEPT_AFTER_CRASH}). "
         "'osp respond REQUEST accept --alike' answers for all runs that have stopped in the same way"
     ),
 }
 """What the answer ``accept`` does, for the values of `AcceptAs.name` that are not the name of a call."""
-_UNDO_EFFECT = f"to replace the undo, for example because it fails ({_prices.ACCEPT_UNDO})"
-_USUAL_EFFECT = f"to use the recorded result ({_prices.ACCEPT})"
+_UNDO_EFFECT = f"to replace the undo, for example because it fails ({_consequences.ACCEPT_UNDO})"
+_USUAL_EFFECT = f"to use the recorded result ({_consequences.ACCEPT})"
 
 
 class Conflict(NamedTuple):

@@ -16,7 +16,7 @@ import re
 from contextlib import suppress
 from typing import Any
 
-from osprotocol._definition.call_parameters import POSITIONAL
+from osprotocol._definition.call_parameters import POSITIONAL_COUNT_FIELD
 from osprotocol._runtime.calls.by_name import argument_digests, names_with_digests
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import PassedArgument
@@ -123,15 +123,15 @@ def _is_unchanged_with(workflow: Workflow[..., Any], data: bytes, name: str, rep
 
 
 def without_positional_count(data: str | bytes) -> bytes:
-    """Return an input without the field `POSITIONAL`, which says how many arguments were passed by position.
+    """Return an input without `POSITIONAL_COUNT_FIELD`, which says how many arguments were passed by position.
 
     That lets the caller compare two inputs whose arguments were only passed in different ways.
     """
     text = data.encode() if isinstance(data, str) else data
     # That field comes last. The text is edited in place, because decoding it would drop the type metadata.
-    return re.sub(rb',"%s":\d+(?=}\s*$)' % POSITIONAL.encode(), b"", text)
+    return re.sub(rb',"%s":\d+(?=}\s*$)' % POSITIONAL_COUNT_FIELD.encode(), b"", text)
 
 
 def _input_digests(data: str | bytes) -> dict[str, str]:
     """Return the digest of each argument in an input, by name."""
-    return argument_digests({name: value for name, value in decode(data).items() if name != POSITIONAL})
+    return argument_digests({name: value for name, value in decode(data).items() if name != POSITIONAL_COUNT_FIELD})

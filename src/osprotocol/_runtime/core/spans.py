@@ -16,7 +16,7 @@ from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.repetition import is_repeating
 from osprotocol._runtime.signals import StoppedEarly
-from osprotocol._tracing.contexts import has_begun, is_same_trace
+from osprotocol._tracing.contexts import has_start_span, is_same_trace
 from osprotocol._tracing.provider import current_tracer
 from osprotocol.protocol.retry import RetryLater
 
@@ -31,7 +31,7 @@ def attributes_of(state: RunState) -> dict[str, str | int | float]:
 def enter_run(state: RunState) -> None:
     """Make the run's span the parent of new spans in the current context, which is that of its code or a callback."""
     tracer = current_tracer()
-    if tracer is not None and has_begun(state.trace_context):
+    if tracer is not None and has_start_span(state.trace_context):
         # The tracer asks `is_repeating`, to drop the spans that replayed code would create a second time.
         tracer.enter(state.trace_context, attributes_of(state), is_repeating)
 
@@ -42,7 +42,7 @@ def current_parent_context(state: RunState) -> str | None:
     An open span of another trace is ignored. The result is None if the run has no stored trace context.
     """
     tracer, stored = current_tracer(), state.trace_context
-    if tracer is None or stored is None or not has_begun(stored):
+    if tracer is None or stored is None or not has_start_span(stored):
         return stored
     current = tracer.current_context()
     return current if is_same_trace(stored, current) else stored
@@ -66,7 +66,7 @@ async def traced_try(
             nothing is traced.
     """
     tracer, parent, clock = current_tracer(), current_parent_context(claim.state), claim.owner.clock
-    if tracer is None or parent is None or not has_begun(parent):
+    if tracer is None or parent is None or not has_start_span(parent):
         return await execute(None)
     attributes = attributes_of(claim.state) | {"osp.step.name": name}
     try_attributes = attributes | {

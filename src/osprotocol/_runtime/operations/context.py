@@ -73,7 +73,7 @@ from osprotocol._values.large import expand_placeholder, has_large_value
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError, InvalidValueError, WrongTaskError
 from osprotocol.protocol._observers import note_reads, unobserved
-from osprotocol.protocol._options import duration_ms, given_span
+from osprotocol.protocol._options import duration_ms, parse_duration
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
 
@@ -150,7 +150,7 @@ class EmbeddedContext(Context):
 
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
         """Replay a finished sleep, resume a started sleep, or start a new one. A negative duration counts as zero."""
-        length_ms = duration_ms(max(given_span(duration, "ctx.sleep"), timedelta()), "ctx.sleep") or 0
+        length_ms = duration_ms(max(parse_duration(duration, "ctx.sleep"), timedelta()), "ctx.sleep") or 0
         position = branch.next_position()
         call = OperationCall("sleep", "sleep", str(length_ms))
         recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
@@ -545,7 +545,7 @@ def _clamp_timeout(timeout: float | timedelta | None, method_name: str) -> float
     A timeout that was computed from a deadline in the past then expires at once, instead of being an error.
     """
     shortest = timedelta(milliseconds=1)
-    return shortest if timeout is not None and given_span(timeout, f"{method_name}.timeout") < shortest else timeout
+    return shortest if timeout is not None and parse_duration(timeout, f"{method_name}.timeout") < shortest else timeout
 
 
 async def execute_workflow(attempt: Attempt) -> Any:

@@ -88,7 +88,7 @@ def _read_input(attempt: Attempt, data: str | bytes) -> _LoadedInput:
         # If the input was written with a declared type, and every argument still has its parameter, load it again
         # ignoring the unknown fields inside the arguments.
         has_declared_type = provenance_of(data).checksum
-        if has_declared_type and not parameters.has_unknown(error):
+        if has_declared_type and not parameters.has_unknown_argument(error):
             return _LoadedInput(parameters.lenient, parameters.lenient.load(data), data, {})
         # Otherwise, the only problem that can be repaired is an argument whose parameter was removed.
         stripped = None if state.is_from_first_release else parameters.without_removed(data, error)

@@ -6,7 +6,7 @@ its depth below the decorators (`Location`). And the worker may have loaded a mo
 is not on the path, so the file of each module is sent along.
 
 The worker calls `dump_call`, and the step process passes the result to `load_call`. A function's *layers* are its
-outermost wrapper and all that it wraps, from the outside in; see `layers_at`.
+outermost wrapper and all that it wraps, from the outside in; see `decorator_layers_at`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import pickle
 from types import FunctionType, MethodType
 from typing import Any, NamedTuple
 
-from osprotocol._definition.callables import layers_at, qualified_name
+from osprotocol._definition.callables import decorator_layers_at, qualified_name
 from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.processes.imports import (
@@ -105,7 +105,7 @@ class _CallPickler(pickle.Pickler):
         location = locate(underlying_function(self._definition.function))
         if location is None:
             return None
-        for depth, layer in enumerate(layers_at(location.module, location.name)):
+        for depth, layer in enumerate(decorator_layers_at(location.module, location.name)):
             # `@step` stores its `StepDefinition` in this attribute.
             layer_definition = getattr(layer, "__osp_step__", None)
             if layer_definition is not None and layer_definition.options.codec is self._definition.options.codec:
@@ -228,7 +228,7 @@ def load_call(payload: bytes, modules: dict[str, ModuleSource]) -> ProcessCall:
 
 def _function_at(module: str, name: str, depth: int) -> Any:
     """Return the function at a `Location`, whose module must be loaded."""
-    layers = layers_at(module, name)
+    layers = decorator_layers_at(module, name)
     if depth >= len(layers):
         raise ImportError(f"importing {module} does not define {name}; define it at the top level of the module")
     return layers[depth]

@@ -21,7 +21,7 @@ from contextlib import suppress
 from types import FunctionType
 from typing import Any, NamedTuple
 
-from osprotocol._definition.callables import is_member, layers_at
+from osprotocol._definition.callables import decorator_layers_at, is_reachable_by_name
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, format_safely, summary_of, text_of, traceback_of
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._values.tagged.class_names import subclass_named
@@ -116,7 +116,7 @@ class _LenientPickler(pickle.Pickler):
 
 def _reduce_exception_class(cls: type[BaseException]) -> Any:
     """Return the pickle reduction of an exception class, which `_exception_class` finds or else creates."""
-    if cls.__module__ == "builtins" and is_member(cls):
+    if cls.__module__ == "builtins" and is_reachable_by_name(cls):
         return NotImplemented
     bases = tuple(base for base in cls.__bases__ if issubclass(base, BaseException))
     # This library's errors are recognized by their `code`, so a recreated class needs it too.
@@ -148,7 +148,7 @@ def _exception_class(module: str, name: str, bases: tuple[type, ...], code: str 
         with suppress(ImportError):
             importlib.import_module(module)
     # Look in the module, and then among the subclasses of the bases, as for a class defined inside a function.
-    existing = next(iter(layers_at(module, name)), None) or subclass_named(f"{module}.{name}", *bases)
+    existing = next(iter(decorator_layers_at(module, name)), None) or subclass_named(f"{module}.{name}", *bases)
     if isinstance(existing, type) and issubclass(existing, BaseException):
         return existing
     members = {"__module__": module, "__qualname__": name, "__str__": _original_text}

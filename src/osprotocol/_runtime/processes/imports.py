@@ -20,7 +20,7 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
-from osprotocol._definition.callables import layers_at
+from osprotocol._definition.callables import decorator_layers_at
 from osprotocol._introspection.bytecode import has_string
 from osprotocol._runtime.processes.messages import ModuleSource
 
@@ -36,7 +36,7 @@ class Location(NamedTuple):
     Attributes:
         module: the name of the module.
         name: the qualified name under which the module has the function's outermost wrapper.
-        depth: the number of wrappers to remove from that, as an index into the result of `layers_at`.
+        depth: the number of wrappers to remove from that, as an index into the result of `decorator_layers_at`.
     """
 
     module: str
@@ -49,7 +49,7 @@ def locate(function: Any) -> Location | None:
     module = str(getattr(function, "__module__", None))
     for name in _candidate_names(module, str(getattr(function, "__qualname__", ""))):
         # The layers are the object with this name, and all that it wraps, from the outside in.
-        for depth, layer in enumerate(layers_at(module, name)):
+        for depth, layer in enumerate(decorator_layers_at(module, name)):
             # A step that is defined in a class is a wrapper that compares equal to its function, so identity is not
             # enough.
             if layer is function or (isinstance(layer, FunctionType) and layer == function):

@@ -30,7 +30,7 @@ from pathlib import Path
 from typing import NamedTuple
 from weakref import WeakSet
 
-from osprotocol._foundation.clock import stand_still
+from osprotocol._foundation.clock import blocking_sleep
 from osprotocol._foundation.platform import at_fork
 from osprotocol._runtime.processes.messages import MessageReader, ProcessEvent, frame, write_all
 
@@ -233,7 +233,7 @@ class StepProcess:
         self._kill_group()
         code = self._popen.wait()
         while self._kill_group() and _has_live_members(group):
-            stand_still(_REAP_POLL_S)
+            blocking_sleep(_REAP_POLL_S)
         # If the worker is process 1 of a container, it inherits the group's orphans and must reap them.
         with suppress(ChildProcessError):
             while True:

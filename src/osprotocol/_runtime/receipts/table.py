@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from osprotocol.errors import WorkflowDefinitionError, _prices
+from osprotocol.errors import WorkflowDefinitionError, _consequences
 
 CREATE_TABLE: Final = """CREATE TABLE IF NOT EXISTS osp_receipts (
     key TEXT PRIMARY KEY,
@@ -77,7 +77,7 @@ class Receipt(NamedTuple):
         [(result,)] = execute(_READ_RESULT, {"key": self.key})
         if result is None:
             # `_prices.FORK` is a text that says what a fork repeats.
-            advice = f"check its rows, then fork the run ({_prices.FORK})"
+            advice = f"check its rows, then fork the run ({_consequences.FORK})"
             raise self.misuse_error(f"an earlier try committed a part of its work; {advice}")
         return str(result)
 

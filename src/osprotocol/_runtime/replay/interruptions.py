@@ -19,19 +19,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from osprotocol._definition.code_version import version_in
+from osprotocol._definition.source_version import version_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import downstream_of, groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._values.json import decode, encode
-from osprotocol.errors import _prices
+from osprotocol.errors import _consequences
 from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.workflow import Workflow
 
 EXCUSED_CRASH_WARNING = (
     "a worker of an earlier release was lost, and the workflow's code or an installed package has changed since; "
-    f"the run continues, but {_prices.ACCEPT_AFTER_CRASH}"
+    f"the run continues, but {_consequences.ACCEPT_AFTER_CRASH}"
 )
 """The warning that a run logs when it continues after a crash that `Crash.is_excused`."""
 

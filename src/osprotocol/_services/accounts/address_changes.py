@@ -7,7 +7,7 @@ Runs and requests name people by address, and are not rewritten when it changes.
   such as ``four_eyes``, bars the user too. They grant nothing.
 - A *former address* maps to the user who may still answer the requests that name it, or to "" for nobody.
 
-`sso.py` calls `follow_provider` at each sign-in, and `users.py` calls `retire_address` when an admin changes an
+`sso.py` calls `adopt_provider_address` at each sign-in, and `users.py` calls `retire_address` when an admin changes an
 account.
 """
 
@@ -25,7 +25,7 @@ from osprotocol.protocol.http import UserInfo
 _log = logging.getLogger("osprotocol.server")
 
 
-def follow_provider(
+def adopt_provider_address(
     transaction: Transaction, key: int, user: UserInfo, address: str, *, is_verified: bool
 ) -> dict[str, object]:
     """Adopt the address that the identity provider reports at a sign-in, and return the details for the audit log.
@@ -44,7 +44,7 @@ def follow_provider(
     if owner_keys - {key} or not is_verified:
         reason = "is another user's" if is_verified else "is not verified"
         _log.warning("user %s keeps the address %s, because %r %s", user.name, user.account, new_address, reason)
-        return {"accountClaimed": new_address} if _remember(transaction, user, new_address) else {}
+        return {"accountClaimed": new_address} if _add_other_address(transaction, user, new_address) else {}
     retire_address(transaction, user, new_address, keeps_rights=True)
     transaction.execute("set_account", key, new_address)
     # Links that answer a request without a sign-in may have been mailed to the old address.
@@ -61,7 +61,7 @@ def retire_address(transaction: Transaction, user: UserInfo, new_address: str, *
     """
     owner = identity(user.name)
     if user.account is not None and user.account != new_address:
-        _remember(transaction, user, user.account)
+        _add_other_address(transaction, user, user.account)
         transaction.execute("put_setting", FORMER_ADDRESS_PREFIX + name_key(user.account), owner)
         # An account's address may be a plain name, which cannot receive mail.
         if (
@@ -79,7 +79,7 @@ def retire_address(transaction: Transaction, user: UserInfo, new_address: str, *
         transaction.execute("move_setting", FORMER_ADDRESS_PREFIX + address, owner, "")
 
 
-def _remember(transaction: Transaction, user: UserInfo, address: str) -> bool:
+def _add_other_address(transaction: Transaction, user: UserInfo, address: str) -> bool:
     """Add an address to a user's other addresses, and return whether it was new."""
     addresses = other_addresses(transaction.rows, user)
     if is_new := name_key(address) not in addresses:

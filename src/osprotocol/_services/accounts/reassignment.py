@@ -71,7 +71,7 @@ class Reassigner:
                 for request in map(RequestState._make, transaction.rows("request_by_id", selected_id)):
                     command = Reassign(by, old, to, request.id, reason)
                     results.append(
-                        _reassign(transaction, roster, request, command, should_raise=request_id is not None)
+                        _reassign_request(transaction, roster, request, command, should_raise=request_id is not None)
                     )
             return results
 
@@ -94,7 +94,7 @@ def _check_people(roster: Roster, old: str, to: str, *, has_requests: bool) -> N
             raise InvalidOptionError("to", "must be another person")
 
 
-def _reassign(
+def _reassign_request(
     transaction: Transaction, roster: Roster, request: RequestState, command: Reassign, *, should_raise: bool
 ) -> Reassignment:
     """Apply the command to one request, and return the outcome.

@@ -35,7 +35,7 @@ SLACK_ID: Final = re.compile(r"[CGUW][A-Z0-9]{5,30}")
 """The ID of a Slack channel (C or G) or of a member (U or W)."""
 CONFIRMED: Final = "confirmed"
 """The key of the flag in a stored address."""
-_CODE_SCOPE: Final = "slack/"
+_CODE_PREFIX: Final = "slack/"
 """Codes are stored in the ``links`` table, with this prefix and the member ID in place of a request id.
 
 No URL path can name a request id with a slash, so a code can never be used as a link that answers a request.
@@ -82,7 +82,7 @@ class SlackAccounts:
             key, _ = find_user(transaction.rows, name)
             expires_at = transaction.now + _CODE_LIFETIME_US
             transaction.execute("forget_links", transaction.now)
-            transaction.execute("add_link", hash_of(code), key, expires_at, _CODE_SCOPE + member)
+            transaction.execute("add_link", hash_of(code), key, expires_at, _CODE_PREFIX + member)
 
         await self._database.write(add)
         return code
@@ -108,7 +108,7 @@ class SlackAccounts:
         return await self._database.write(confirm)
 
 
-def is_member(channel: str, to: str) -> bool:
+def is_member_address(channel: str, to: str) -> bool:
     """Return whether an address is one person's Slack account, as opposed to a Slack channel or another service."""
     return channel == SLACK and to[:1] in ("U", "W")
 
@@ -153,4 +153,4 @@ def _is_valid_code(fetch: Query, name: str, member: str, code: str, now: int) ->
     if not SLACK_ID.fullmatch(member) or owners_of_member(fetch, member) != [identity(name)]:
         return False
     user_key, user = find_user(fetch, name)
-    return not user.disabled and fetch("find_link", hash_of(code), _CODE_SCOPE + member, now) == [(user_key,)]
+    return not user.disabled and fetch("find_link", hash_of(code), _CODE_PREFIX + member, now) == [(user_key,)]

@@ -1,7 +1,7 @@
 """`SsoAccounts`: maps single sign-on accounts to users, and updates their roles and groups from the provider.
 
-`server/sso/` authenticates a person with the identity provider, and then `server/sso/company.py` calls `sign_in`. The
-account's user is the first of these:
+`server/sso/` authenticates a person with the identity provider, and then `server/sso/single_sign_on.py` calls
+`sign_in`. The account's user is the first of these:
 
 1. The user who is *connected* to the account, by its issuer and subject.
 2. The user for whom an admin has *reserved* the account's address. That user is then connected.
@@ -18,7 +18,7 @@ from typing import NamedTuple
 from osprotocol._foundation import limits
 from osprotocol._foundation.platform import system
 from osprotocol._lifecycle.votes import identity
-from osprotocol._services.accounts.address_changes import follow_provider
+from osprotocol._services.accounts.address_changes import adopt_provider_address
 from osprotocol._services.accounts.users import check_groups, check_user_name, load_user
 from osprotocol._store.database import Database
 from osprotocol._store.directory import find_user
@@ -31,7 +31,7 @@ from osprotocol.protocol.http import ROLES, UserInfo
 _SHOWN_GROUPS = 10
 
 
-class Gap(NamedTuple):
+class MissingClaims(NamedTuple):
     """Why a provider may have reported less than it knows. What is missing is then unknown, not empty.
 
     Attributes:
@@ -53,15 +53,15 @@ class Account(NamedTuple):
         address: a verified email address, or a name. None if no address is verified.
         groups: the account's groups; None if the provider has not reported them.
         gap: why the address or the groups may be missing; None if there is no such reason.
-        unverified: the email address if it is not verified; otherwise "".
+        unverified_address: the email address if it is not verified; otherwise "".
     """
 
     issuer: str
     subject: str
     address: str | None
     groups: tuple[str, ...] | None
-    gap: Gap | None = None
-    unverified: str = ""
+    gap: MissingClaims | None = None
+    unverified_address: str = ""
 
 
 class SsoAccounts:
@@ -98,15 +98,15 @@ class SsoAccounts:
             transaction.lock("sign-in")
             key = _find_or_connect(transaction, account, via)
             if key is None:
-                return _add(transaction, account, roles, via)
-            return _update(transaction, key, account, roles, via)
+                return _add_user(transaction, account, roles, via)
+            return _update_user(transaction, key, account, roles, via)
 
         user = await self._database.write(provision)
         if user.disabled:
             raise NotPermittedError(user.name, "sign in", "an admin disabled this user")
         # This is raised after the commit, so that the user's tokens and other sessions lose the roles too.
         if not user.roles:
-            raise _no_role(account)
+            raise _no_role_error(account)
         return user
 
 
@@ -145,7 +145,7 @@ def _find_or_connect(transaction: Transaction, account: Account, via: str) -> in
     return int(key)
 
 
-def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
+def _add_user(transaction: Transaction, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
     """Add the user for an account's first sign-in, or raise one of the errors that `SsoAccounts.sign_in` lists."""
     name, granted = account.address or "", tuple(role for role in ROLES if roles.get(role))
     user_identity, groups = check_user_name(name), _groups_of(account)
@@ -155,7 +155,7 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
     if "/" in name:
         raise InvalidNameError("user name", name[:40], "it contains a slash")
     if not granted:
-        raise _no_role(account)
+        raise _no_role_error(account)
     # None is the password hash: this user has no password.
     transaction.execute("add_user", name, user_identity, encode(granted), encode(groups), None, transaction.now)
     key, _ = find_user(transaction.rows, name)
@@ -165,7 +165,7 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
     return load_user(transaction, key)
 
 
-def _update(transaction: Transaction, key: int, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
+def _update_user(transaction: Transaction, key: int, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
     """Set a user's address, roles and groups to the account's, with an audit record of the previous ones.
 
     Raises:
@@ -181,8 +181,8 @@ def _update(transaction: Transaction, key: int, account: Account, roles: Mapping
         if set(user.roles) - set(granted) or (user.groups and account.gap.is_lasting):
             raise NotPermittedError(user.name, "sign in", account.gap.problem)
         groups = user.groups
-    address = account.address or account.unverified
-    detail = follow_provider(transaction, key, user, address, is_verified=account.address is not None)
+    address = account.address or account.unverified_address
+    detail = adopt_provider_address(transaction, key, user, address, is_verified=account.address is not None)
     if granted != user.roles:
         transaction.execute("set_roles", key, encode(granted))
         transaction.execute("close_answer_links", key)
@@ -205,7 +205,7 @@ def _groups_of(account: Account) -> tuple[str, ...]:
     )
 
 
-def _no_role(account: Account) -> NotPermittedError:
+def _no_role_error(account: Account) -> NotPermittedError:
     """Return the error for an account whose groups give it no role."""
     problem = "the sign-in told no groups, and without a group this account has no role"
     if account.groups is not None:

@@ -130,7 +130,7 @@ class Tokens:
                 "workflows": workflow_names,
             }
             transaction.audit("token.add", acting.get(), None, detail, by=by)
-            return _load(transaction, token_id)
+            return _load_token(transaction, token_id)
 
         return await self._database.write(add), secret
 
@@ -144,19 +144,19 @@ class Tokens:
         """
 
         def revoke(transaction: Transaction) -> TokenInfo:
-            token = _load(transaction, token_id)
+            token = _load_token(transaction, token_id)
             if token.revoked_at is not None:
                 return token
             transaction.execute("revoke_token", token_id, transaction.now)
             # Any new value makes open streams check their credentials again.
             transaction.execute("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
             transaction.audit("token.revoke", acting.get(), None, {"token": token_id, "user": token.user}, by=by)
-            return _load(transaction, token_id)
+            return _load_token(transaction, token_id)
 
         return await self._database.write(revoke)
 
 
-def _load(transaction: Transaction, token_id: str) -> TokenInfo:
+def _load_token(transaction: Transaction, token_id: str) -> TokenInfo:
     rows = transaction.rows("find_token", token_id) if token_id.isprintable() else []
     if not rows:
         raise TokenNotFoundError(token_id[:_SHOWN_CHARACTERS])

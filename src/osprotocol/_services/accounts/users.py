@@ -178,7 +178,7 @@ class Users:
                 transaction.execute("close_answer_links", key)
             # This read sees the changes above, and raising rolls them back.
             users = map(user_of_row, transaction.rows("all_users"))
-            if keep_an_admin and not any(map(_manages_users, users)):
+            if keep_an_admin and not any(map(_can_manage_users, users)):
                 raise InvalidOptionError("user", f"{user.name} is the only admin; make another user an admin first")
             transaction.execute("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
             transaction.audit("user.change", acting.get(), None, detail, by=by)
@@ -289,7 +289,7 @@ def _check_workflows(workflows: Iterable[str]) -> tuple[str, ...]:
     return names
 
 
-def _manages_users(user: UserInfo) -> bool:
+def _can_manage_users(user: UserInfo) -> bool:
     """Return whether a user can change users, which takes an enabled admin who is not limited to some workflows."""
     return "admin" in user.roles and not user.disabled and user.workflows is None
 

@@ -16,14 +16,14 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S, from_datetime
-from osprotocol._services.incidents.incident import LASTING, Incident
-from osprotocol._services.notifications.problems import Problem, alerts_setting, forget
+from osprotocol._services.incidents.incident import MIN_PROBLEM_DURATION, Incident
+from osprotocol._services.notifications.problems import OperatorProblem, alerts_setting, forget
 from osprotocol._services.settings import read_setting
 from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or, encode
 
-_FIRE_AFTER_US: Final = round(LASTING.total_seconds()) * US_PER_S
+_FIRE_AFTER_US: Final = round(MIN_PROBLEM_DURATION.total_seconds()) * US_PER_S
 """How long an incident must last before the destination is notified: five minutes."""
 _RESOLVE_AFTER_US: Final = _FIRE_AFTER_US
 """How long the incident of a firing alert must stay away before the alert is resolved."""
@@ -151,11 +151,11 @@ def _has_lasted(incident: Incident, alert: Alert, now: int) -> bool:
     return now - max(alert.active_at, since) >= _FIRE_AFTER_US
 
 
-def due_notifications(alerts: Alerts, incidents: Sequence[Incident], now: int) -> list[Problem]:
+def due_notifications(alerts: Alerts, incidents: Sequence[Incident], now: int) -> list[OperatorProblem]:
     """Return the notifications that a destination should get: of alerts that fire, and then of resolved alerts."""
     firing = [_notification_of(incident) for incident in incidents if _is_due(alerts.get(incident.key), incident, now)]
     resolved = [
-        Problem(f"Resolved: {alert.notified_summary}", detail="", path="", incident=key, is_resolved=True)
+        OperatorProblem(f"Resolved: {alert.notified_summary}", detail="", path="", incident=key, is_resolved=True)
         for key, alert in alerts.items()
         if alert.state is AlertState.RESOLVING and alert.is_clear_for(_RESOLVE_AFTER_US, now)
     ]
@@ -171,13 +171,13 @@ def _is_due(alert: Alert | None, incident: Incident, now: int) -> bool:
     return not is_notified_by_run and _has_lasted(incident, alert, now)
 
 
-def _notification_of(incident: Incident) -> Problem:
+def _notification_of(incident: Incident) -> OperatorProblem:
     effects = [f"As a result: {effect.summary}." for effect in incident.effects]
     advice = " ".join([*effects, f"What to do: {incident.remedy}."])
-    return Problem(incident.summary, incident.detail, incident.path, incident=incident.key, advice=advice)
+    return OperatorProblem(incident.summary, incident.detail, incident.path, incident=incident.key, advice=advice)
 
 
-def mark_notified(alerts: Alerts, notifications: Sequence[Problem]) -> Alerts:
+def mark_notified(alerts: Alerts, notifications: Sequence[OperatorProblem]) -> Alerts:
     """Return the alerts of a destination after these notifications have been sent to it.
 
     PENDING becomes FIRING, and a RESOLVING alert is resolved and deleted. A check may have changed an alert while its

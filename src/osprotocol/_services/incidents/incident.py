@@ -1,7 +1,7 @@
 """`Incident`: one operational problem, as the console, ``osp doctor``, notifications and metrics show it.
 
 Incidents are not stored. `rules.py` derives them from the current state each time, and ``docs/reference/incidents.md``
-explains each `Kind`.
+explains each `IncidentKind`.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from typing import Final, Literal
 
 from osprotocol.protocol._queues import QueueHealth
 
-Kind = Literal[
+IncidentKind = Literal[
     "no-worker", "deadlock", "jammed", "worker", "hung", "retrying", "stopped", "backlog", "limited", "paused",
     "schedule", "failed", "expired", "timed-out", "callback", "unanswerable", "refused", "skipped", "webhook",
     "notification", "cleanup", "growing-log",
 ]  # fmt: skip
 Severity = Literal["critical", "warning", "info"]
 """The most urgent first. ``info`` can be part of a healthy day: it is shown, but sends no message or alert."""
-LASTING: Final = timedelta(minutes=5)
+MIN_PROBLEM_DURATION: Final = timedelta(minutes=5)
 """How long a condition must last before it counts as a problem. Anything shorter may be a deploy or a peak."""
 
 
@@ -42,7 +42,7 @@ class Incident:
         effects: the incidents that this one causes, which are not listed separately.
     """
 
-    kind: Kind
+    kind: IncidentKind
     subject: str
     count: int
     since: datetime | None

@@ -14,10 +14,10 @@ from typing import Final
 
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._services.incidents import alerts
+from osprotocol._services.incidents.health_snapshot import take_health_snapshot
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import take_survey
-from osprotocol._services.notifications.problems import Problem
+from osprotocol._services.notifications.problems import OperatorProblem
 from osprotocol._services.notifications.recipients import Destination, Recipients
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
@@ -37,7 +37,7 @@ class IncidentWatch:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._checked_at = self.due_at = 0
-        self._incidents: dict[str, Sequence[Incident]] = {}
+        self._incidents_by_destination: dict[str, Sequence[Incident]] = {}
 
     async def check(self, recipients: Recipients) -> bool:
         """Find the current incidents and store their changes, if a check is due. Return whether it was due."""
@@ -46,9 +46,9 @@ class IncidentWatch:
         if self._checked_at <= now < self.due_at:
             return False
         # Set these first, so that a failed check is not repeated at once and leaves no outdated incidents to send.
-        self._checked_at, self.due_at, self._incidents = now, now + _INTERVAL_US, {}
+        self._checked_at, self.due_at, self._incidents_by_destination = now, now + _INTERVAL_US, {}
         incidents_by_destination: dict[str, Sequence[Incident]] = {}
-        survey = await take_survey(database)
+        survey = await take_health_snapshot(database)
         self.due_at = max(self.due_at, now + _PAUSE_PER_CHECK * (database.clock.now() - now))
         for destination in recipients.problem_destinations:
             user = recipients.user_of(destination.owner)
@@ -63,17 +63,17 @@ class IncidentWatch:
             change = partial(alerts.evaluate, incidents=incidents_by_destination[destination_id], now=now)
             if change(previous) != previous:
                 await database.commit(partial(alerts.update_alerts, address=destination_id, change=change))
-        self._incidents = incidents_by_destination
+        self._incidents_by_destination = incidents_by_destination
         return True
 
-    def news_for(self, reader: Reader, destination: Destination) -> list[Problem]:
+    def news_for(self, reader: Reader, destination: Destination) -> list[OperatorProblem]:
         """Return the starts and ends of incidents that have yet to be sent to a destination, as of the last check."""
-        incidents = self._incidents.get(destination.id)
+        incidents = self._incidents_by_destination.get(destination.id)
         if incidents is None or not destination.wants_problems:
             return []
         return alerts.due_notifications(alerts.read_alerts(reader.query, destination.id), incidents, self._checked_at)
 
-    async def record_sent(self, destination: Destination, news: Sequence[Problem]) -> None:
+    async def record_sent(self, destination: Destination, news: Sequence[OperatorProblem]) -> None:
         """Record that the result of `news_for` has reached a destination, so that it is not sent again."""
         change = partial(alerts.mark_notified, notifications=news)
         await self._database.commit(partial(alerts.update_alerts, address=destination.id, change=change))

@@ -21,8 +21,8 @@ from osprotocol._services.notifications import outbox, problems, run_results
 from osprotocol._services.notifications.recipients import (
     CHANNELS_SETTING,
     PUSH,
+    ChannelKind,
     Destination,
-    Kind,
     OpenRequestRow,
     Recipients,
     names_in,
@@ -32,24 +32,24 @@ from osprotocol._store.database import Database
 from osprotocol._store.directory import Query, find_user
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
-from osprotocol._text.status import now_asked
+from osprotocol._text.status import current_approvers
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import acting
 from osprotocol.errors import InvalidNameError, InvalidOptionError
 from osprotocol.protocol.reach import Address, FailingAddress, Reach
 from osprotocol.protocol.request import Request
 
-_MAIL: Final = re.compile(r"[A-Za-z0-9.!#$%&'*+/=?^_`{|}~-]{1,64}@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*")
+_MAIL_ADDRESS: Final = re.compile(r"[A-Za-z0-9.!#$%&'*+/=?^_`{|}~-]{1,64}@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*")
 """What browsers accept as an e-mail address."""
-_OTHER: Final = re.compile(r"(?=[@._+#-]*[A-Za-z0-9])[A-Za-z0-9@._+#-]+")
+_OTHER_ADDRESS: Final = re.compile(r"(?=[@._+#-]*[A-Za-z0-9])[A-Za-z0-9@._+#-]+")
 """Any other address. It is inserted into the channel's URL, so it must not be able to redirect that URL."""
-_FORMAT_BY_KIND: Final[dict[Kind, tuple[re.Pattern[str], str]]] = {
-    "mail": (_MAIL, "an e-mail address"),
-    "address": (_OTHER, "letters, digits and @ . _ + # -"),
+_FORMAT_BY_KIND: Final[dict[ChannelKind, tuple[re.Pattern[str], str]]] = {
+    "mail": (_MAIL_ADDRESS, "an e-mail address"),
+    "address": (_OTHER_ADDRESS, "letters, digits and @ . _ + # -"),
     "slack": (slack.SLACK_ID, "the ID of a member or channel, such as U012AB3CD"),
 }
 """For each kind of channel that takes an address: the pattern, and its description for an error."""
-_ADDRESS_CHARACTERS: Final = 254
+_MAX_ADDRESS_CHARACTERS: Final = 254
 
 
 class Addresses:
@@ -58,7 +58,7 @@ class Addresses:
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    async def set_channels(self, kinds: dict[str, Kind]) -> None:
+    async def set_channels(self, kinds: dict[str, ChannelKind]) -> None:
         """Store the kind of each channel that users can choose, by name. An empty mapping changes nothing."""
         if kinds:
             value = encode(kinds)
@@ -72,7 +72,7 @@ class Addresses:
         """
         channels = await self._database.read_small(lambda reader: read_channels(reader.query))
         for address in addresses:
-            _check(address, channels)
+            _check_address(address, channels)
 
     async def get(self, owner: str) -> Reach:
         """Return where an owner is notified.
@@ -83,7 +83,7 @@ class Addresses:
 
         def read(reader: Reader) -> Reach:
             name, owner_identity = _resolve_owner(reader.query, owner)
-            return _reach(reader, self._recipients(reader), owner_identity, name)
+            return _read_reach(reader, self._recipients(reader), owner_identity, name)
 
         return await self._database.read_small(read)
 
@@ -93,7 +93,7 @@ class Addresses:
         def read(reader: Reader) -> list[Reach]:
             recipients = self._recipients(reader)
             owners = sorted({destination.owner for destination in recipients.all_destinations()})
-            return [_reach(reader, recipients, owner, recipients.name_of(owner) or owner) for owner in owners]
+            return [_read_reach(reader, recipients, owner, recipients.name_of(owner) or owner) for owner in owners]
 
         return await self._database.read_small(read)
 
@@ -141,7 +141,7 @@ class Addresses:
         answered = {
             identity(name) for response in request.responses for name in (response.by, response.on_behalf_of) if name
         }
-        names = [name for name in now_asked(request) or (EVERYBODY,) if identity(name) not in answered]
+        names = [name for name in current_approvers(request) or (EVERYBODY,) if identity(name) not in answered]
 
         def read(reader: Reader) -> list[str]:
             recipients = self._recipients(reader)
@@ -158,8 +158,8 @@ def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence
     name, owner = _resolve_owner(transaction.rows, owner)
     channels, slack_members = read_channels(transaction.rows), set[str]()
     for address in addresses:
-        _check(address, channels)
-        if slack.is_member(address.channel, address.to):
+        _check_address(address, channels)
+        if slack.is_member_address(address.channel, address.to):
             if is_person(owner) and set(slack.owners_of_member(transaction.rows, address.to)) - {owner}:
                 raise InvalidOptionError("address", f"{address.to} is the Slack account of another user")
             slack_members.add(address.to)
@@ -184,7 +184,7 @@ def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence
     transaction.audit("reach.set", acting.get(), None, detail, by=by)
 
 
-def _check(address: Address, channels: dict[str, Kind]) -> None:
+def _check_address(address: Address, channels: dict[str, ChannelKind]) -> None:
     """Raise `InvalidOptionError` unless the address's channel exists and the address has that channel's format."""
     kind = channels.get(address.channel)
     if kind is None:
@@ -195,7 +195,7 @@ def _check(address: Address, channels: dict[str, Kind]) -> None:
     if kind == "fixed":
         return
     pattern, advice = _FORMAT_BY_KIND[kind]
-    if len(address.to) > _ADDRESS_CHARACTERS or not pattern.fullmatch(address.to):
+    if len(address.to) > _MAX_ADDRESS_CHARACTERS or not pattern.fullmatch(address.to):
         raise InvalidOptionError("address", f"{address.to[:60]!r} is not valid for {address.channel}; use {advice}")
 
 
@@ -212,7 +212,7 @@ def _resolve_owner(fetch: Query, owner: str) -> tuple[str, str]:
     return user.name, identity(user.name)
 
 
-def _reach(reader: Reader, recipients: Recipients, owner: str, name: str) -> Reach:
+def _read_reach(reader: Reader, recipients: Recipients, owner: str, name: str) -> Reach:
     """Return an owner's addresses with their failures. `owner` is the identity, and `name` the name to display."""
     # Devices are left out: each is added and removed in its own browser.
     destinations = [destination for destination in recipients.destinations_of(owner) if destination.channel != PUSH]
@@ -236,7 +236,7 @@ def _reach(reader: Reader, recipients: Recipients, owner: str, name: str) -> Rea
     members = [
         destination.to
         for destination in destinations
-        if slack.is_member(destination.channel, destination.to) and is_person(owner)
+        if slack.is_member_address(destination.channel, destination.to) and is_person(owner)
     ]
     return Reach(
         owner=name,

@@ -49,7 +49,7 @@ def state_of(request: RequestState) -> str:
 
 def outdated_messages(reader: Reader) -> list[ChatMessage]:
     """Return the tracked messages whose request has changed."""
-    messages = _tracked(reader.query)
+    messages = _read_tracked(reader.query)
     rows = reader.query("requests_by_ids", encode([message.request for message in messages])) if messages else []
     state_by_request = {request.id: state_of(request) for request in map(RequestState._make, rows)}
     return [message for message in messages if message.shown != state_by_request.get(message.request, GONE)]
@@ -58,31 +58,33 @@ def outdated_messages(reader: Reader) -> list[ChatMessage]:
 def track(transaction: Transaction, message: ChatMessage) -> None:
     """Start tracking a message, or replace its entry to record the state that it now shows."""
     transaction.lock(_SETTING)
-    _store(transaction, [*_others(transaction, message), message])
+    _store_tracked(transaction, [*_tracked_except(transaction, message), message])
 
 
 def track_if_missing(transaction: Transaction, message: ChatMessage) -> None:
     """Track a message unless it is already tracked. An old message may have dropped off the list."""
     transaction.lock(_SETTING)
-    tracked = _tracked(transaction.rows)
+    tracked = _read_tracked(transaction.rows)
     if not any((other.channel, other.id) == (message.channel, message.id) for other in tracked):
-        _store(transaction, [*tracked, message])
+        _store_tracked(transaction, [*tracked, message])
 
 
 def untrack(transaction: Transaction, message: ChatMessage) -> None:
     """Stop updating a message."""
     transaction.lock(_SETTING)
-    _store(transaction, _others(transaction, message))
+    _store_tracked(transaction, _tracked_except(transaction, message))
 
 
-def _tracked(fetch: Query) -> list[ChatMessage]:
+def _read_tracked(fetch: Query) -> list[ChatMessage]:
     return [ChatMessage._make(fields) for fields in decode_or(read_setting(fetch, _SETTING) or "[]", list, [])]
 
 
-def _others(transaction: Transaction, message: ChatMessage) -> list[ChatMessage]:
+def _tracked_except(transaction: Transaction, message: ChatMessage) -> list[ChatMessage]:
     """Return all tracked messages except this one."""
-    return [other for other in _tracked(transaction.rows) if (other.channel, other.id) != (message.channel, message.id)]
+    return [
+        other for other in _read_tracked(transaction.rows) if (other.channel, other.id) != (message.channel, message.id)
+    ]
 
 
-def _store(transaction: Transaction, messages: Iterable[ChatMessage]) -> None:
+def _store_tracked(transaction: Transaction, messages: Iterable[ChatMessage]) -> None:
     transaction.execute("put_setting", _SETTING, encode([list(message) for message in messages][-_MAX_TRACKED:]))

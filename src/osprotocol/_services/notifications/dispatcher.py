@@ -3,7 +3,7 @@
 Each call of `work` has three stages:
 
 1. Scan (`_find_work`): compare the open requests with the outbox, and read new run results from the journal.
-2. Store (`_store`): write the differences to the outbox, and scan again until there are none.
+2. Store (`_store_scan`): write the differences to the outbox, and scan again until there are none.
 3. Send (`_deliver`): in a task for each due destination, claim it, send one message, and record the result.
 
 A *destination* is one address of a user or group in one channel, and a variable called `address` holds its id. A
@@ -51,7 +51,7 @@ _GRACE_S: Final = 5.0
 _log = logging.getLogger("osprotocol.server")
 
 
-class _Checkpoint(NamedTuple):
+class _ScanCheckpoint(NamedTuple):
     """How far the outbox is known to match the open requests, so that the next scan reads only what has changed.
 
     Attributes:
@@ -65,7 +65,7 @@ class _Checkpoint(NamedTuple):
     server: str
 
 
-class _Work(NamedTuple):
+class _ScanResult(NamedTuple):
     """The result of a scan.
 
     Attributes:
@@ -87,7 +87,7 @@ class _Work(NamedTuple):
     has_more: bool
     due: list[Destination]
     due_at: int
-    checkpoint: _Checkpoint | None
+    checkpoint: _ScanCheckpoint | None
     recipients: Recipients
     with_incidents: set[str]
 
@@ -114,7 +114,7 @@ class NotificationDispatcher(BackgroundService):
         self._failing_channels = set[str]()
         self._watch = watch
         self._journal = JournalCursor()
-        self._checkpoint: _Checkpoint | None = None
+        self._checkpoint: _ScanCheckpoint | None = None
 
     def start(self) -> None:
         """Start the loop, if there is a channel."""
@@ -129,7 +129,7 @@ class NotificationDispatcher(BackgroundService):
             with self._errors.guard("cannot look for incidents", unless=is_outage):
                 # True means that the incidents were checked again, so the scan above may have missed some.
                 is_stale = await self._watch.check(scan.recipients)
-        while await self._store(scan) or is_stale:
+        while await self._store_scan(scan) or is_stale:
             scan, is_stale = await self._scan(self._find_work), False
         for destination in scan.due:
             if destination.id not in self._task_by_address:
@@ -153,12 +153,12 @@ class NotificationDispatcher(BackgroundService):
 
     # --------------------------------------------------------------------- scanning
 
-    def _find_work(self, reader: Reader) -> _Work:
+    def _find_work(self, reader: Reader) -> _ScanResult:
         """Return what to change in the outbox and which destinations are due. This only reads."""
         now = self._database.clock.now()
         recipients = Recipients(reader, now, errors=self._errors)
         newest_event = next((event_id for event_id, *_ in reader.rows_for_display("newest_events", (1,))), 0)
-        checkpoint: _Checkpoint | None = _Checkpoint(newest_event, recipients.snapshot, reader.server)
+        checkpoint: _ScanCheckpoint | None = _ScanCheckpoint(newest_event, recipients.snapshot, reader.server)
         notifications, requests = self._read_changed(reader, recipients)
         stored_revisions = {(row.request, row.address): row.revision for row in notifications}
         # The request key 0 stands for the run itself, and never counts as a closed request.
@@ -199,7 +199,7 @@ class NotificationDispatcher(BackgroundService):
         due_at_by_address |= dict.fromkeys(with_incidents, now)
         due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, with_incidents, now)
         results, has_more = run_results.read_batch(reader, self._journal, recipients, now, self._errors)
-        return _Work(
+        return _ScanResult(
             new_notifications,
             runs_with_closed_requests,
             results,
@@ -264,12 +264,12 @@ class NotificationDispatcher(BackgroundService):
                     next_scan_at = min(next_scan_at, send_at)
         return due, next_scan_at
 
-    async def _store(self, work: _Work) -> bool:
+    async def _store_scan(self, work: _ScanResult) -> bool:
         """Write the result of a scan to the outbox. Return whether another scan is needed."""
         for start in range(0, len(work.closed), _ROWS_PER_COMMIT):
             await self._database.commit(partial(_delete_closed, work.closed[start : start + _ROWS_PER_COMMIT]))
         for start in range(0, len(work.new), _ROWS_PER_COMMIT):
-            await self._database.commit(partial(_add, work.new[start : start + _ROWS_PER_COMMIT]))
+            await self._database.commit(partial(_add_notifications, work.new[start : start + _ROWS_PER_COMMIT]))
         self._checkpoint = work.checkpoint
         if work.results is not None:
             await self._database.commit(partial(run_results.store_batch, batch=work.results))
@@ -304,7 +304,7 @@ class NotificationDispatcher(BackgroundService):
             if problem is not None:
                 # The message failed, so its notifications stay due. Settle only those that it left out, and those that
                 # have failed for too long.
-                abandoned = outbox.abandoned(settlements, claimed.pace, database.clock.now())
+                abandoned = outbox.abandoned_settlements(settlements, claimed.pace, database.clock.now())
                 settlements = [*(one for one in settlements if not one.is_sent), *abandoned]
             elif incident_updates:
                 await self._watch.record_sent(destination, incident_updates)
@@ -353,7 +353,7 @@ class NotificationDispatcher(BackgroundService):
         self._database.wake_subscribers()  # more may be due at this destination
 
 
-def _add(notifications: list[Notification], transaction: Transaction) -> None:
+def _add_notifications(notifications: list[Notification], transaction: Transaction) -> None:
     transaction.execute_many("add_notification", notifications)
 
 

@@ -28,7 +28,7 @@ from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.background import backoff_us
-from osprotocol._services.notifications.problems import Problem, failure_of
+from osprotocol._services.notifications.problems import OperatorProblem, problem_of_failed_run
 from osprotocol._services.notifications.recipients import Destination, Recipients
 from osprotocol._store.directory import Query
 from osprotocol._store.interface import Reader
@@ -87,7 +87,7 @@ class Pace(NamedTuple):
     problem: str | None = None
 
 
-class Claim(NamedTuple):
+class DestinationClaim(NamedTuple):
     """This process's exclusive right to send to a destination, until an instant. `pace` is as before the claim."""
 
     address: str
@@ -142,7 +142,7 @@ class Digest(NamedTuple):
     at: int
     requests: tuple[PendingRequest, ...] = ()
     results: tuple[RunResult, ...] = ()
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[OperatorProblem, ...] = ()
 
     @property
     def size(self) -> int:
@@ -182,7 +182,7 @@ class _DueRow(NamedTuple):
     request: RequestState | None
 
 
-def _due_row(row: tuple[Any, ...]) -> _DueRow:
+def _parse_due_row(row: tuple[Any, ...]) -> _DueRow:
     """Parse a row of ``due_notifications``. The request's columns come last, and are NULL if there is no request."""
     own_columns = len(_DueRow._fields) - 1
     request_key, *_ = request_columns = row[own_columns:]
@@ -243,7 +243,7 @@ def delayed_until(reader: Reader, run: int, request: int, now: int, delay_us: in
     return now + min([delay_us, *shortened_delays])
 
 
-def claim(transaction: Transaction, address: str, *, has_incident: bool = False) -> Claim | None:
+def claim(transaction: Transaction, address: str, *, has_incident: bool = False) -> DestinationClaim | None:
     """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
     # The query ``claim_address`` below succeeds only if `next_at` is still as read here, so only one process wins.
     pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
@@ -252,7 +252,7 @@ def claim(transaction: Transaction, address: str, *, has_incident: bool = False)
     )
     if is_paused or not transaction.try_execute("claim_address", address, pace.next_at, until):
         return None
-    return Claim(address, until, pace)
+    return DestinationClaim(address, until, pace)
 
 
 def read_digest(
@@ -265,13 +265,13 @@ def read_digest(
     started, unless they are named or nobody else could.
     """
     reader.require_durable()
-    rows = list(map(_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
+    rows = list(map(_parse_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
     # A message names only its first entries, so put the requests that expire soonest first.
     rows.sort(key=lambda row: (row.request.expires_at if row.request and row.revision else None) or inf)
     requests = {row.request_key: row.request for row in rows if row.request is not None}
     recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)
     pending, results, settlements = list[PendingRequest](), list[RunResult](), list[Settlement]()
-    problems, may_see = list[Problem](), partial(recipients.sees, destination.owner)
+    problems, may_see = list[OperatorProblem](), partial(recipients.sees, destination.owner)
     for row in rows:
         request, due_at, was_sent = row.request, None, row.sent_at is not None
         if destination.wants_problems and (problem := _problem_in(reader, row, destination, len(problems))):
@@ -283,7 +283,7 @@ def read_digest(
             is_sent = has_ended and may_see(row.workflow)
             if is_sent:
                 title = RunLabels.parse_or_empty(row.labels).title
-                request = request and _with_edit(reader, request, len(results))
+                request = request and _with_edited_payload(reader, request, len(results))
                 results.append(RunResult(row.run_id, row.workflow, title, row.status, request, was_sent))
         elif request is not None and request.is_open and request.revision == row.revision:
             # A slot means that the owner can answer now, an instant that others cover for the owner until then, and
@@ -293,7 +293,7 @@ def read_digest(
                 slot_or_recheck_at = recipients.availability(destination.owner, request, row.workflow)
             is_sent = isinstance(slot_or_recheck_at, VoterSlot)
             if isinstance(slot_or_recheck_at, VoterSlot):
-                shown = _with_edit(reader, request, len(pending))
+                shown = _with_edited_payload(reader, request, len(pending))
                 pending.append(PendingRequest(shown, row.workflow, slot_or_recheck_at, was_sent))
                 remind_ms = parse_rules(request.rules).remind_ms
                 due_at = None if remind_ms is None else now + remind_ms * US_PER_MS
@@ -306,7 +306,7 @@ def read_digest(
     return Digest(destination, person, now, tuple(pending), tuple(results), tuple(problems)), settlements
 
 
-def _problem_in(reader: Reader, row: _DueRow, destination: Destination, index: int) -> Problem | None:
+def _problem_in(reader: Reader, row: _DueRow, destination: Destination, index: int) -> OperatorProblem | None:
     """Return the problem that a notification is about; None if it is about something else.
 
     `index` is the problem's place in the digest. A failed run is loaded for its error only if the message will name it.
@@ -315,14 +315,14 @@ def _problem_in(reader: Reader, row: _DueRow, destination: Destination, index: i
     request = row.request
     name = f"{row.run_id} of {row.workflow}" if title is None else f"“{title}” of {row.workflow}"
     if row.request_key == 0 and row.status == "failed":
-        return failure_of(reader.load(row.run) if index < MAX_LISTED else None, row.run_id, name)
+        return problem_of_failed_run(reader.load(row.run) if index < MAX_LISTED else None, row.run_id, name)
     is_current = request is not None and request.is_open and request.revision == row.revision
     if request is not None and is_current and request.kind == "attention" and destination.owner != EVERYBODY:
-        return Problem(f"Run {name} needs attention", request.prompt, f"requests/{request.id}")
+        return OperatorProblem(f"Run {name} needs attention", request.prompt, f"requests/{request.id}")
     return None
 
 
-def _with_edit(reader: Reader, request: RequestState, index: int) -> RequestState:
+def _with_edited_payload(reader: Reader, request: RequestState, index: int) -> RequestState:
     """Return the request with both versions of its payload, if it may have been edited and the message will name it.
 
     `index` is the request's place in its list in the digest. The rows of ``due_notifications`` have no payloads.
@@ -350,7 +350,7 @@ def settle(transaction: Transaction, address: str, settlements: Sequence[Settlem
 
 def release(
     transaction: Transaction,
-    claimed: Claim,
+    claimed: DestinationClaim,
     problem: str | None,
     *,
     sent: bool,
@@ -384,7 +384,7 @@ def release(
     transaction.execute("release_address", claimed.address, claimed.until, *after)
 
 
-def abandoned(settlements: Sequence[Settlement], before: Pace, now: int) -> list[Settlement]:
+def abandoned_settlements(settlements: Sequence[Settlement], before: Pace, now: int) -> list[Settlement]:
     """Return the settlements that give up on notifications of a failed message.
 
     A notification is abandoned once it has been due, and its destination has been failing, for `RETRY_WINDOW_US`.

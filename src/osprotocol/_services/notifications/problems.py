@@ -1,4 +1,4 @@
-"""`Problem`: an entry in a notification for operators, at a destination that subscribes to problems.
+"""`OperatorProblem`: an entry in a notification for operators, at a destination that subscribes to problems.
 
 Problems have two sources. A failed run, or a run that needs attention, has a row in the outbox (`outbox.py`). The start
 or end of an incident has no such row, and comes from an `IncidentSource` when a message is put together.
@@ -16,7 +16,7 @@ from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 
 
-class Problem(NamedTuple):
+class OperatorProblem(NamedTuple):
     """A failed run, a run that needs attention, or the start or end of an incident.
 
     Attributes:
@@ -46,18 +46,20 @@ class IncidentSource(Protocol):
 
     async def check(self, recipients: Recipients) -> bool: ...
 
-    def news_for(self, reader: Reader, destination: Destination) -> list[Problem]: ...
+    def news_for(self, reader: Reader, destination: Destination) -> list[OperatorProblem]: ...
 
-    async def record_sent(self, destination: Destination, news: Sequence[Problem]) -> None: ...
+    async def record_sent(self, destination: Destination, news: Sequence[OperatorProblem]) -> None: ...
 
 
-def failure_of(run: RunState | None, run_id: str, name: str) -> Problem:
+def problem_of_failed_run(run: RunState | None, run_id: str, name: str) -> OperatorProblem:
     """Return the problem for a failed run. `name` is how the message refers to the run.
 
     If `run` is None, because it was deleted or not loaded, the problem has no detail.
     """
     reason = None if run is None else failure_reason_of(run.id, run.workflow, run.error)
-    return Problem(f"Run {name} failed", "" if reason is None else f"{reason.type}: {reason.message}", f"runs/{run_id}")
+    return OperatorProblem(
+        f"Run {name} failed", "" if reason is None else f"{reason.type}: {reason.message}", f"runs/{run_id}"
+    )
 
 
 def alerts_setting(address: str) -> str:

@@ -38,10 +38,10 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import Away, UserInfo
 
 CHANNELS_SETTING: Final = "channels"
-"""The setting with the `Kind` of each of the server's channels, by name."""
+"""The setting with the `ChannelKind` of each of the server's channels, by name."""
 PUSH: Final = "push"
 """The channel to users' devices. Each device is a destination without an address to enter."""
-Kind = Literal["mail", "address", "fixed", "slack"]
+ChannelKind = Literal["mail", "address", "fixed", "slack"]
 """What users enter for a channel: an e-mail address, another address, nothing (its destination is fixed), or a Slack
 ID."""
 
@@ -101,7 +101,7 @@ class Recipients:
         requests: Sequence[RequestState] = (),
         errors: ErrorLog | None = None,
     ) -> None:
-        self._fetch, self._now, self._strict, self._requests = reader.query, now, strict, requests
+        self._query, self._now, self._strict, self._requests = reader.query, now, strict, requests
         self._errors = errors
         users = map(user_of_row, reader.rows("all_users"))
         self._user_by_owner = {identity(user.name): user for user in users if not user.disabled}
@@ -146,7 +146,7 @@ class Recipients:
         if owner in self._user_by_owner or owner in self._members_by_group or owner in self._addresses_by_owner:
             return owner
         if (alias := name_key(name)) not in self._owner_by_alias:
-            user = resolve_user(self._fetch, name)
+            user = resolve_user(self._query, name)
             self._owner_by_alias[alias] = alias if user is None else identity(user.name)
         return self._owner_by_alias[alias]
 
@@ -308,7 +308,7 @@ class Recipients:
         if user is None or not _is_approver(user) or not user.sees(workflow):
             return None
         if owner not in self._eligibility_by_owner:
-            eligibility = eligibility_of(self._fetch, user.name, self._requests, self._now, strict=self._strict)
+            eligibility = eligibility_of(self._query, user.name, self._requests, self._now, strict=self._strict)
             self._eligibility_by_owner[owner] = eligibility
         with suppress(CorruptDatabaseError):
             slot = voter_slot_of(request, user.name, self._eligibility_by_owner[owner])
@@ -330,7 +330,7 @@ def names_in(request: OpenRequestRow) -> list[str]:
     return names
 
 
-def read_channels(fetch: Query) -> dict[str, Kind]:
+def read_channels(fetch: Query) -> dict[str, ChannelKind]:
     """Return the kind of each of the server's channels, by name."""
     return decode_or(read_setting(fetch, CHANNELS_SETTING) or "{}", dict, {})
 

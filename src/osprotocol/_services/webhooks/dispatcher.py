@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from osprotocol._services.background import BackgroundService, SendResult
 from osprotocol._services.journal_cursor import Batch, EventHeader, JournalCursor
 from osprotocol._services.webhooks import outbox, payloads
-from osprotocol._services.webhooks.outbox import BATCH_SIZE, MAX_PENDING, Delivery, Results
+from osprotocol._services.webhooks.outbox import BATCH_SIZE, MAX_PENDING, Delivery, DeliveryResults
 from osprotocol._store.consumers import Webhook
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
@@ -32,7 +32,7 @@ _PAUSE_S: Final = 0.05
 _log = logging.getLogger("osprotocol.server")
 
 
-class _Work(NamedTuple):
+class _WebhookWork(NamedTuple):
     """What there is to do for a webhook.
 
     Attributes:
@@ -66,7 +66,7 @@ class WebhookDispatcher(BackgroundService):
         database = self._database
         # The results of one round are stored by the next round's commit, which also adds and claims the next
         # deliveries.
-        results: Results = []
+        results: DeliveryResults = []
         while True:
             await asyncio.sleep(0)  # SQLite reads on the event loop, which a long backlog must not block
             work = await database.read_small(self._find_work)
@@ -84,7 +84,7 @@ class WebhookDispatcher(BackgroundService):
                 _log.warning("webhook %s is off: %s; 'osp webhook on %s'", self._name, webhook.off_reason, self._name)
             results = await self._deliver(webhook, claimed) if webhook is not None and claimed else []
 
-    async def _deliver(self, webhook: Webhook, claimed: list[Delivery]) -> Results:
+    async def _deliver(self, webhook: Webhook, claimed: list[Delivery]) -> DeliveryResults:
         """Try the claimed deliveries, and return each with its result. If cancelled, release the claims."""
         try:
             results = await self._send(webhook, claimed)
@@ -97,11 +97,11 @@ class WebhookDispatcher(BackgroundService):
             _log.warning("webhook %s: %s; it is tried again", self._name, problem)
         return list(zip(claimed, results, strict=True))
 
-    def _find_work(self, reader: Reader) -> _Work:
+    def _find_work(self, reader: Reader) -> _WebhookWork:
         """Read the next events unless the outbox is full, and find when the next try is due."""
         webhook = outbox.find_webhook(reader.query, self._name)
         if webhook is None or webhook.off_at is not None:
-            return _Work()
+            return _WebhookWork()
         batch, has_more = None, False
         [(pending_count, _oldest_at)] = reader.rows("count_deliveries", (self._name,))
         if pending_count < MAX_PENDING:
@@ -112,7 +112,7 @@ class WebhookDispatcher(BackgroundService):
         # yet.
         next_delivery = next(map(Delivery._make, reader.rows("due_deliveries", (self._name, ALL_ROWS, 1))), None)
         due_at = None if next_delivery is None else max(next_delivery.next_at or 0, webhook.next_at)
-        return _Work(batch, due_at, has_more)
+        return _WebhookWork(batch, due_at, has_more)
 
     def _deliveries_of(self, reader: Reader, header: EventHeader) -> list[Delivery]:
         """Return an event's delivery in a list. The list is empty if there is none, or if the event cannot be read."""

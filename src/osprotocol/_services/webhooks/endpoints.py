@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, from_datetime, to_datetime
 from osprotocol._foundation.ids import Ids, check_name
-from osprotocol._services.journal_cursor import end_of_journal, oldest_unread_at, peek
+from osprotocol._services.journal_cursor import end_of_journal, oldest_unread_at, peek_next_event
 from osprotocol._services.webhooks import outbox
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._store.consumers import Webhook, types_matching
@@ -35,7 +35,7 @@ SECRET_PREFIX: Final = "whsec_"
 _SECRET_BITS: Final = 256
 _OLD_SECRET_LIFETIME_US: Final = 24 * 3_600 * US_PER_S
 """How long the previous secret also signs deliveries after a rotation, so that the endpoint has time to switch."""
-_SHOWN_FAILURES: Final = 20
+_MAX_SHOWN_FAILURES: Final = 20
 
 
 class WebhookEndpoints:
@@ -46,7 +46,7 @@ class WebhookEndpoints:
 
     async def all(self) -> list[WebhookInfo]:
         """Return all webhooks without their secrets, sorted by name."""
-        return await self._database.read(all_info)
+        return await self._database.read(read_all_webhooks)
 
     async def find(self, name: str) -> Webhook:
         """Return a webhook with its secrets.
@@ -66,7 +66,7 @@ class WebhookEndpoints:
             WebhookNotFoundError: there is none with this name.
         """
         webhook = await self.find(name)
-        return await self._database.read(lambda reader: _info(reader, webhook))
+        return await self._database.read(lambda reader: _read_webhook_info(reader, webhook))
 
     async def set(
         self, name: str, url: str, events: Sequence[str], *, private: bool | None = None, by: str
@@ -93,7 +93,9 @@ class WebhookEndpoints:
         # The stored cursor may lag, because a dispatcher skips unwanted events in memory. Find how far it can move
         # under the old patterns. That may read many events, so it is done outside the transaction.
         if before is not None:
-            skipped_to, _ = await self._database.read(lambda reader: peek(reader, before.cursor, before.event_types))
+            skipped_to, _ = await self._database.read(
+                lambda reader: peek_next_event(reader, before.cursor, before.event_types)
+            )
 
         def put(transaction: Transaction) -> str | None:
             existing = outbox.find_webhook(transaction.rows, name)
@@ -253,14 +255,14 @@ def _check_events(patterns: Sequence[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(patterns)) or DEFAULT_EVENTS
 
 
-def all_info(reader: Reader) -> list[WebhookInfo]:
+def read_all_webhooks(reader: Reader) -> list[WebhookInfo]:
     """Return every webhook with the state of its deliveries."""
-    return reader.read_all(lambda row: _info(reader, Webhook._make(row)), reader.rows("all_webhooks"))
+    return reader.read_all(lambda row: _read_webhook_info(reader, Webhook._make(row)), reader.rows("all_webhooks"))
 
 
-def _info(reader: Reader, webhook: Webhook) -> WebhookInfo:
+def _read_webhook_info(reader: Reader, webhook: Webhook) -> WebhookInfo:
     [(pending, oldest_at)] = reader.rows("count_deliveries", (webhook.name,))
-    failed = [Delivery._make(row) for row in reader.rows("failed_deliveries", (webhook.name, _SHOWN_FAILURES))]
+    failed = [Delivery._make(row) for row in reader.rows("failed_deliveries", (webhook.name, _MAX_SHOWN_FAILURES))]
     # Without a pending delivery, events may still be waiting in the journal, for example if no server runs.
     if oldest_at is None:
         oldest_at = oldest_unread_at(reader, webhook.cursor, webhook.event_types)

@@ -65,7 +65,7 @@ class Delivery(NamedTuple):
     problem: str | None = None
 
 
-Results = Sequence[tuple[Delivery, SendResult]]
+DeliveryResults = Sequence[tuple[Delivery, SendResult]]
 
 
 def find_webhook(fetch: Query, name: str) -> Webhook | None:
@@ -75,7 +75,11 @@ def find_webhook(fetch: Query, name: str) -> Webhook | None:
 
 
 def advance(
-    transaction: Transaction, name: str, results: Results, batch: Batch[Delivery] | None, random: Callable[[], float]
+    transaction: Transaction,
+    name: str,
+    results: DeliveryResults,
+    batch: Batch[Delivery] | None,
+    random: Callable[[], float],
 ) -> tuple[Webhook | None, list[Delivery]]:
     """Record the results of the last tries, add new deliveries, and claim those that are due.
 
@@ -109,10 +113,10 @@ def advance(
                 delivery.body,
                 transaction.now,
             )
-    return webhook, _claim(transaction, webhook)
+    return webhook, _claim_due_deliveries(transaction, webhook)
 
 
-def _claim(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
+def _claim_due_deliveries(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
     """Claim the due deliveries for this process, and return those that no other process has claimed first."""
     now = transaction.now
     if webhook.next_at > now:
@@ -126,7 +130,9 @@ def _claim(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
     ]
 
 
-def _record_results(transaction: Transaction, webhook: Webhook, results: Results, random: Callable[[], float]) -> None:
+def _record_results(
+    transaction: Transaction, webhook: Webhook, results: DeliveryResults, random: Callable[[], float]
+) -> None:
     """Delete the deliveries that arrived, reschedule the others, and update the webhook's series of failures.
 
     A *series* is the webhook's consecutive failures, of any deliveries. Successes are recorded first and end the

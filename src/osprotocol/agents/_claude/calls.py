@@ -1,9 +1,9 @@
 """Keeps a record of each tool call that Claude makes, so that a new process does not repeat finished calls.
 
 One process of Claude Code (*Claude*) is one step, with many tool calls. Before and after each call, Claude waits for a
-hook, which commits the call's `CallRecord`. `session.py` first calls `Calls.recover` or `Calls.close_earlier_turn`.
-Then, for each call, `hooks.py` calls `find`, `give_key` and `commit`, and Claude calls the hooks `after_call` and
-`after_batch`.
+hook, which commits the call's `CallRecord`. `session.py` first calls `ProcessCalls.recover` or
+`ProcessCalls.close_earlier_turn`. Then, for each call, `hooks.py` calls `find`, `assign_key` and `commit`, and Claude
+calls the hooks `after_call` and `after_batch`.
 
 A call is *open* while the transcript has no result for it. A hook can *defer* a call, which ends the process; the next
 process *resumes* that call before it asks the model. A *turn* is one call of `run_claude`. The fields of a record are:
@@ -27,26 +27,26 @@ from typing import Any
 from claude_agent_sdk import ClaudeAgentOptions, Message, ToolResultBlock
 
 from osprotocol._foundation.ids import random_uuid
-from osprotocol.agents._claude.modes import Modes
-from osprotocol.agents._claude.transcript import Transcript, TranscriptCall, blocks_of
-from osprotocol.agents._claude.variables import Changes
+from osprotocol.agents._claude.modes import ModeTracker
+from osprotocol.agents._claude.transcript import SessionTranscript, TranscriptCall, blocks_of
+from osprotocol.agents._claude.variables import VariableChanges
 from osprotocol.agents._hosted import warn
 
-STALE = (
+STALE_CALL_TEXT = (
     "This call belongs to an earlier turn, and its outcome is unknown here: it may have run, or have been rejected. "
     "Do not make it again unless the user asks for it."
 )
 """The result that the model gets for an unfinished call of an earlier turn."""
 _RESULT_LOST = "This call has run, but its result was lost in a crash. Do not make it again."
 """The placeholder for the result of a finished call, until the form that the model will get is known."""
-RESPONSE_S, _SUBAGENT_S, _FIRST_ENTRY_S = 600, 60, 10
+RESPONSE_TIMEOUT_S, _SUBAGENT_TIMEOUT_S, _FIRST_ENTRY_TIMEOUT_S = 600, 60, 10
 """How long a hook waits for its call to appear in the transcript, while Claude may still be receiving the response.
 
 The limits are for the main agent, for a subagent, and for a step in which Claude has reported no entry at all.
 """
 
 
-class Calls:
+class ProcessCalls:
     """The tool calls of one Claude process.
 
     Args:
@@ -66,28 +66,34 @@ class Calls:
         root: the absolute path of the session's working directory.
         directory: the current directory of Claude's shell, relative to `root`.
         modes: tracks the permission mode.
-        _filters: how many PostToolUse hooks of the user might change a result. Settings files and plugins may define
-            hooks that we cannot see, and count as one.
+        _filter_count: how many PostToolUse hooks of the user might change a result. Settings files and plugins may
+            define hooks that we cannot see, and count as one.
         _unanswered: the checked calls whose results have not yet appeared in Claude's messages.
         _cut_off: interrupted calls that Claude cannot resume, such as those of a subagent. If the model makes an
             identical call, that inherits the record, including the key.
     """
 
     def __init__(
-        self, options: ClaudeAgentOptions, transcript: Transcript, changes: Changes, key: str, *, shares_key: bool
+        self,
+        options: ClaudeAgentOptions,
+        transcript: SessionTranscript,
+        changes: VariableChanges,
+        key: str,
+        *,
+        shares_key: bool,
     ) -> None:
-        self._transcript, self._key, self._shares_key = transcript, key, shares_key
+        self._transcript, self._step_key, self._shares_key = transcript, key, shares_key
         has_settings = options.setting_sources != [] or options.settings or options.plugins
         hooks = (options.hooks or {}).get("PostToolUse", ())
-        self._filters = bool(has_settings) + sum(len(matcher.hooks) for matcher in hooks)
-        self._changes, self._first_entry_s = changes, _FIRST_ENTRY_S
+        self._filter_count = bool(has_settings) + sum(len(matcher.hooks) for matcher in hooks)
+        self._changes, self._first_entry_s = changes, _FIRST_ENTRY_TIMEOUT_S
         self._unanswered: list[TranscriptCall] = []
         self._cut_off: list[TranscriptCall] = []
         self.root, self.directory = os.path.realpath(options.cwd or "."), "."
         self.resumed: TranscriptCall | None = None
         self.refused: TranscriptCall | None = None
         self.failure: Exception | None = None
-        self.modes = Modes(options)
+        self.modes = ModeTracker(options)
         self.queued: list[TranscriptCall] = []
         self.checked: list[TranscriptCall] = []
 
@@ -96,17 +102,17 @@ class Calls:
 
         A call that the user's own hook has deferred is resumed, as it would be without this adapter.
         """
-        for call in self._open():
+        for call in self._open_calls():
             if call.is_for_caller and "result" not in call.record.fields:
                 self.resumed = call
             elif call.is_deferred:
-                self._answer(call, STALE, is_ours=False)
+                self._write_result(call, STALE_CALL_TEXT, is_ours=False)
 
     def write_results(self) -> None:
         """Add results to the transcript for the open calls whose records have one."""
-        for call in self._open():
+        for call in self._open_calls():
             if "result" in call.record.fields:
-                self._answer(call)
+                self._write_result(call)
 
     def recover(self) -> None:
         """Prepare to continue a turn: make Claude resume the first open call, and queue the others.
@@ -115,13 +121,13 @@ class Calls:
         """
         self.write_results()
         transcript = self._transcript
-        if open_calls := self._open():
+        if open_calls := self._open_calls():
             self.resumed, *self.queued = open_calls
             transcript.defer(open_calls[0])
         # Find the subagents that have not finished. If the resumed call has a key, it has already begun, so its
         # subagents may have written their files in an earlier step.
         files = transcript.files if open_calls and open_calls[0].record.key else transcript.added
-        unfinished_files = {name for name, entries in files.items() if name and not _has_answered(entries)}
+        unfinished_files = {name for name, entries in files.items() if name and not _has_final_answer(entries)}
         for call in transcript.calls:
             fields = call.record.fields
             if call not in open_calls and _is_cut_off(call, unfinished_files):
@@ -143,14 +149,14 @@ class Calls:
             self.refused = self.resumed
             self.refused.record.update(refused=True)
 
-    def _open(self) -> list[TranscriptCall]:
+    def _open_calls(self) -> list[TranscriptCall]:
         """Return the open calls of the main agent."""
         return [call for call in self._transcript.calls if call.is_open and not call.file]
 
-    def _answer(self, call: TranscriptCall, fallback: str = "", *, is_ours: bool = True) -> None:
+    def _write_result(self, call: TranscriptCall, fallback: str = "", *, is_ours: bool = True) -> None:
         """Write a call's recorded result to the transcript, or the error text `fallback` if it has none.
 
-        Any notice that our hook had for the model is added. See `Transcript.write` for `is_ours`.
+        Any notice that our hook had for the model is added. See `SessionTranscript.write` for `is_ours`.
         """
         fields = call.record.fields
         result = {"content": fields.get("result", fallback)} | (
@@ -170,11 +176,13 @@ class Calls:
         """
         transcript, id, agent_id = self._transcript, hook_input["tool_use_id"], hook_input.get("agent_id", "")
 
-        timeout_s = (_SUBAGENT_S if agent_id else RESPONSE_S) if transcript.added else self._first_entry_s
+        timeout_s = (
+            (_SUBAGENT_TIMEOUT_S if agent_id else RESPONSE_TIMEOUT_S) if transcript.added else self._first_entry_s
+        )
         call = self.resumed if self.is_resuming(id) and not self.checked else None
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
-                while (call := call or self._unchecked(id, agent_id)) is None and self.failure is None:
+                while (call := call or self._find_unchecked(id, agent_id)) is None and self.failure is None:
                     transcript.grown.clear()
                     await transcript.grown.wait()
         if self.failure is not None:
@@ -190,7 +198,7 @@ class Calls:
             )
         self.checked.append(call)
         self._unanswered.append(call)
-        transcript.record()
+        transcript.store_new_entries()
         # A new call that is identical to one that was cut off is taken for its repetition.
         identical_calls = (
             cut_off for cut_off in self._cut_off if (cut_off.tool, cut_off.arguments) == (call.tool, call.arguments)
@@ -201,29 +209,31 @@ class Calls:
             earlier.record.update(repeated=True)
         return call
 
-    def _unchecked(self, id: str, agent_id: str) -> TranscriptCall | None:
+    def _find_unchecked(self, id: str, agent_id: str) -> TranscriptCall | None:
         """Return the first open call with this id that is neither checked nor refused, or None.
 
         `agent_id` names a subagent, and is empty for the main agent.
         """
-        taken = {(call.response, call.place) for call in (*self.checked, self.refused) if call is not None}
+        taken = {(call.response, call.index) for call in (*self.checked, self.refused) if call is not None}
         for call in self._transcript.calls:
             is_of_agent = agent_id in call.file if agent_id else not call.file
-            if is_of_agent and call.is_open and call.id == id and (call.response, call.place) not in taken:
+            if is_of_agent and call.is_open and call.id == id and (call.response, call.index) not in taken:
                 return call
         return None
 
-    def give_key(self, call: TranscriptCall) -> None:
+    def assign_key(self, call: TranscriptCall) -> None:
         """Give a call an idempotency key, unless it has one.
 
         The first call gets the step's key, as in the releases up to 0.3.0. Later calls get a suffix made from their
         response and their index in it, unless all calls share the key.
         """
         if call.record.key is None:
-            is_taken = any(other.record.key == self._key for other in (*self.checked, *self._transcript.calls))
-            call.record.keep_key(self._key + f":{call.response[:8]}{call.place}" * (is_taken and not self._shares_key))
+            is_taken = any(other.record.key == self._step_key for other in (*self.checked, *self._transcript.calls))
+            call.record.store_key(
+                self._step_key + f":{call.response[:8]}{call.index}" * (is_taken and not self._shares_key)
+            )
 
-    def running(self, id: str | None, agent_id: str = "") -> TranscriptCall | None:
+    def find_checked(self, id: str | None, agent_id: str = "") -> TranscriptCall | None:
         """Return the newest checked call with this id, or None. A non-empty `agent_id` limits it to that subagent."""
         return next((call for call in reversed(self.checked) if call.id == id and agent_id in call.file), None)
 
@@ -260,13 +270,13 @@ class Calls:
 
         With `hook`, this wraps a PostToolUse hook of the user's, and returns that hook's output. The tool's result is
         stored only if it is certainly what the model will get, because a hook may still redact it. Otherwise the record
-        gets a placeholder, which `after_batch` or `note` replaces.
+        gets a placeholder, which `after_batch` or `store_results` replaces.
         """
         # After `abort`, do not store the error, so that a retry makes the call again.
         if self.failure is not None and "error" in hook_input:
             return {}
         answer = {} if hook is None else await hook(hook_input, id, context)
-        if (call := self.running(id, hook_input.get("agent_id", ""))) is not None and not hook_input.get(
+        if (call := self.find_checked(id, hook_input.get("agent_id", ""))) is not None and not hook_input.get(
             "is_interrupt"
         ):
             output = answer.get("hookSpecificOutput", {})
@@ -274,7 +284,7 @@ class Calls:
                 "updatedToolOutput", output.get("updatedMCPToolOutput", hook_input.get("tool_response"))
             )
             # The result is final if there is no filter, or if the only filter is `hook` and has not blocked it.
-            is_final = self._filters == (hook is not None) and "decision" not in answer
+            is_final = self._filter_count == (hook is not None) and "decision" not in answer
             # Only for MCP tools does a hook see the result in the form that the model gets.
             if not (is_final and call.tool.startswith("mcp__") and isinstance(result, list | str)):
                 result = call.record.fields.get("result", _RESULT_LOST)
@@ -290,19 +300,21 @@ class Calls:
         """
         if self.failure is not None:
             return {"continue_": False}
-        # If the model has used an id twice, keep the last result, because `running` returns the last call.
+        # If the model has used an id twice, keep the last result, because `find_checked` returns the last call.
         for reported in {reported["tool_use_id"]: reported for reported in hook_input["tool_calls"]}.values():
-            call = self.running(reported["tool_use_id"], hook_input.get("agent_id", ""))
-            if call and "tool_response" in reported and not call.is_put_off(call.id, reported["tool_response"]):
+            call = self.find_checked(reported["tool_use_id"], hook_input.get("agent_id", ""))
+            if call and "tool_response" in reported and not call.is_deferral_notice(call.id, reported["tool_response"]):
                 await self.commit(call, hook_input, result=reported["tool_response"])
         return {}
 
-    def puts_off(self, message: Message) -> bool:
-        """Return whether a message is Claude's placeholder result for a held call; see `TranscriptCall.is_put_off`."""
+    def is_deferral_notice(self, message: Message) -> bool:
+        """Return whether a message is the placeholder for a held call; see `TranscriptCall.is_deferral_notice`."""
         results = [block for block in getattr(message, "content", ()) if isinstance(block, ToolResultBlock)]
-        return any(call.is_put_off(block.tool_use_id, block.content) for block in results for call in self._unanswered)
+        return any(
+            call.is_deferral_notice(block.tool_use_id, block.content) for block in results for call in self._unanswered
+        )
 
-    async def note(self, message: Message) -> None:
+    async def store_results(self, message: Message) -> None:
         """Store the tool results in a message from Claude.
 
         `after_batch` does not suffice: a resumed call is in no batch, and a batch may take long to end.
@@ -326,7 +338,7 @@ def _is_cut_off(call: TranscriptCall, unfinished_files: set[str]) -> bool:
     return call.file in unfinished_files or "result" not in fields
 
 
-def _has_answered(entries: list[Any]) -> bool:
+def _has_final_answer(entries: list[Any]) -> bool:
     """Return whether a subagent's entries end in a final answer, which is a response without tool calls."""
     last_message = [entry for entry in entries if entry["type"] in ("user", "assistant")][-1:]
     return any(entry["type"] == "assistant" and not blocks_of(entry, "tool_use") for entry in last_message)

@@ -1,6 +1,6 @@
 """Applies the tool policy to Claude's calls, through the hooks of the Claude Agent SDK.
 
-Before each tool call, Claude Code (*Claude*) runs the PreToolUse hooks. Ours, `Hooks._check`, answers ``allow``,
+Before each tool call, Claude Code (*Claude*) runs the PreToolUse hooks. Ours, `Hooks._before_call`, answers ``allow``,
 ``deny`` or ``defer``, or gives no decision, which leaves the call to Claude's own permission rules. ``defer`` ends the
 process, so that `run_claude` can ask people. The next process *resumes* the call and runs the hooks for it again, and
 ours then gives the people's decision.
@@ -18,9 +18,9 @@ from typing import Any
 from claude_agent_sdk import ClaudeAgentOptions, HookMatcher
 from claude_agent_sdk.types import HookCallback
 
-from osprotocol.agents._claude.calls import RESPONSE_S, STALE, Calls
+from osprotocol.agents._claude.calls import RESPONSE_TIMEOUT_S, STALE_CALL_TEXT, ProcessCalls
 from osprotocol.agents._claude.transcript import TranscriptCall
-from osprotocol.agents._decisions import Outcome, edit_notice
+from osprotocol.agents._decisions import CallDecision, edit_notice
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 
 _OUTPUT_TOOL = "StructuredOutput"
@@ -39,33 +39,33 @@ class Hooks:
     Attributes:
         decision: the decision about the resumed call, if one was made between the steps.
         earlier_answers: what the user's hooks have returned for the resumed call in earlier processes, by slot.
-        denial: if set, all calls except the resumed one are denied with this reason.
+        denial_reason: if set, all calls except the resumed one are denied with this reason.
         failure: an error that `session.py` raises when the process has ended.
         is_prompted: whether Claude has begun to work on this turn. Until then, any call but the resumed one is left
             over from an earlier turn.
-        _answers_by_id: the outputs of the user's hooks, by call id and slot, that ran before `_check` had found the
-            call's record.
-        _asked: the slots of the user's hooks that Claude has called in this process.
+        _answers_by_id: the outputs of the user's hooks, by call id and slot, that ran before `_before_call` had found
+            the call's record.
+        _called_slots: the slots of the user's hooks that Claude has called in this process.
     """
 
-    def __init__(self, options: ClaudeAgentOptions, policy: Policy | None, calls: Calls) -> None:
-        self._given, self._policy, self._calls = options, policy, calls
+    def __init__(self, options: ClaudeAgentOptions, policy: Policy | None, calls: ProcessCalls) -> None:
+        self._user_options, self._policy, self._calls = options, policy, calls
         self._answers_by_id: dict[str | None, dict[str, Any]] = {}
-        self._asked: set[str] = set()
-        self.decision: Outcome | None = None
+        self._called_slots: set[str] = set()
+        self.decision: CallDecision | None = None
         self.earlier_answers: dict[str, Any] = {}
-        self.denial: str | None = None
+        self.denial_reason: str | None = None
         self.failure: Exception | None = None
         self.is_prompted = False
 
     def matchers(self) -> Any:
         """Return the value for `ClaudeAgentOptions.hooks`: the user's hooks, with wrappers, and then ours."""
-        hooks: dict[Any, list[HookMatcher]] = dict(self._given.hooks or {})
+        hooks: dict[Any, list[HookMatcher]] = dict(self._user_options.hooks or {})
         hooks["PreToolUse"] = [
             replace(
                 matcher,
                 hooks=[
-                    partial(self._once, f"{matcher_index}.{hook_index}", hook)
+                    partial(self._run_user_hook, f"{matcher_index}.{hook_index}", hook)
                     for hook_index, hook in enumerate(matcher.hooks)
                 ],
             )
@@ -78,17 +78,17 @@ class Hooks:
         # Our hooks are needed even without a policy. If the worker dies, Claude cannot reach them, and so calls no more
         # tools.
         our_hooks = {
-            "PreToolUse": self._check,
-            "UserPromptSubmit": self._prompted,
+            "PreToolUse": self._before_call,
+            "UserPromptSubmit": self._on_prompt,
             "PostToolBatch": self._calls.after_batch,
         }
         for event, hook in (
             our_hooks | dict.fromkeys(("PostToolUse", "PostToolUseFailure"), self._calls.after_call)
         ).items():
-            hooks[event] = [*hooks.get(event, ()), HookMatcher(hooks=[hook], timeout=2 * RESPONSE_S)]
+            hooks[event] = [*hooks.get(event, ()), HookMatcher(hooks=[hook], timeout=2 * RESPONSE_TIMEOUT_S)]
         return hooks
 
-    async def _prompted(self, hook_input: Any, id: str | None, context: Any) -> Any:
+    async def _on_prompt(self, hook_input: Any, id: str | None, context: Any) -> Any:
         """Handle UserPromptSubmit, which also fires when Claude prompts itself after a resumed call.
 
         The prompt is blocked if the model must first get the results of queued calls, or if the session has failed.
@@ -114,60 +114,64 @@ class Hooks:
             return ""
         return f"About your failed call of {call.tool} ({call.id}): {decision.notice.strip()}"
 
-    async def _once(self, slot: str, hook: HookCallback, hook_input: Any, id: str | None, context: Any) -> Any:
+    async def _run_user_hook(self, slot: str, hook: HookCallback, hook_input: Any, id: str | None, context: Any) -> Any:
         """Run a PreToolUse hook of the user's, and store its output, so that it runs only once per call.
 
         Claude runs the hooks again when it resumes a call, and then gets the stored output. If people have edited the
         arguments, the hook runs once more, with the new arguments.
         """
-        call, is_first = self._calls.resumed, slot not in self._asked
-        self._asked.add(slot)
+        call, is_first = self._calls.resumed, slot not in self._called_slots
+        self._called_slots.add(slot)
         if call is not None and is_first and self._calls.is_resuming(id) and call.tool == hook_input["tool_name"]:
             if self.decision is not None and self.decision.arguments != hook_input["tool_input"]:
                 hook_input, slot = {**hook_input, "tool_input": self.decision.arguments}, f"{slot} edited"
             if slot in self.earlier_answers:
                 return self.earlier_answers[slot]
         answer = await hook(hook_input, id, context)
-        # If `_check` has not found this call yet, leave the output for it to store. Waiting for the record here would
-        # count toward the timeout of the user's hook.
-        if (call := self._calls.running(id, hook_input.get("agent_id", ""))) is None or "result" in call.record.fields:
+        # If `_before_call` has not found this call yet, leave the output for it to store. Waiting for the record here
+        # would count toward the timeout of the user's hook.
+        if (
+            call := self._calls.find_checked(id, hook_input.get("agent_id", ""))
+        ) is None or "result" in call.record.fields:
             self._answers_by_id.setdefault(id, {})[slot] = answer
         else:
             await self._calls.commit(call, hook_input, hooks=call.record.fields.get("hooks", {}) | {slot: answer})
         return answer
 
-    async def _check(self, hook_input: Any, id: str | None, context: Any) -> Any:
+    async def _before_call(self, hook_input: Any, id: str | None, context: Any) -> Any:
         """Decide whether Claude may make a call, and commit that before answering. This is our PreToolUse hook."""
         if not (self.is_prompted or self._calls.resumed):
-            return _answer("deny", permissionDecisionReason=STALE)
+            return _hook_output("deny", permissionDecisionReason=STALE_CALL_TEXT)
         try:
             call = await self._calls.find(hook_input)
-            answer = self._verdict(call, hook_input)
+            answer = self._output_for(call, hook_input)
             permission = answer.get("hookSpecificOutput", {}).get("permissionDecision")
             if permission not in ("deny", "defer"):
-                self._calls.give_key(call)
+                self._calls.assign_key(call)
             hooks = call.record.fields.get("hooks", {}) | self._answers_by_id.pop(id, {})
             # People are asked about the arguments as Claude has normalized them, which may differ from the model's.
             input_field = {"input": hook_input["tool_input"]} if permission == "defer" else {}
             await self._calls.commit(call, hook_input, answer=answer, hooks=hooks, **input_field)
         except Exception as error:  # noqa: BLE001 - if a hook raises, Claude continues without the policy
-            if error is not self._calls.failure:  # `Calls.after_batch` stops Claude for that failure.
+            if error is not self._calls.failure:  # `ProcessCalls.after_batch` stops Claude for that failure.
                 self.failure = error
-            return _answer("deny", permissionDecisionReason="The policy failed.") | {"continue_": False}
+            return _hook_output("deny", permissionDecisionReason="The policy failed.") | {"continue_": False}
         return answer
 
-    def _verdict(self, call: TranscriptCall, hook_input: Any) -> dict[str, Any]:
+    def _output_for(self, call: TranscriptCall, hook_input: Any) -> dict[str, Any]:
         """Return the hook's output for a call. An empty dict leaves the decision to Claude's own rules."""
         tool, fields = hook_input["tool_name"], call.record.fields
-        other_waiting = [other for other in self.unasked() if other is not call]
+        other_waiting = [other for other in self.waiting_calls() if other is not call]
         if any(other.id == call.id for other in other_waiting):
             raise RuntimeError(f"Claude cannot wait for the approval of call {call.id}, because {tool} has that id too")
         if "result" in fields:  # A restarted subagent is repeating a call that has finished.
-            return _answer("deny", permissionDecisionReason=f"This call was made before. Result: {fields['result']}")
+            return _hook_output(
+                "deny", permissionDecisionReason=f"This call was made before. Result: {fields['result']}"
+            )
         if call is self._calls.resumed and self.decision is not None:
-            return self._decided_answer(hook_input, self.decision)
-        if self.denial is not None and call is not self._calls.resumed:
-            return _answer("deny", permissionDecisionReason=self.denial)
+            return self._output_for_decision(hook_input, self.decision)
+        if self.denial_reason is not None and call is not self._calls.resumed:
+            return _hook_output("deny", permissionDecisionReason=self.denial_reason)
         # A call that was let through before an interruption keeps its answer, even if the policy has changed.
         if "key" in fields and "answer" in fields and not call.is_for_caller:
             return dict(fields["answer"])
@@ -176,29 +180,29 @@ class Hooks:
         match rule_for(self._policy, tool, hook_input["tool_input"]):
             # Commands share a working directory, so a command must not overtake a call that waits for an approval.
             case Allow() if other_waiting and tool == "Bash" and not call.file:
-                return _answer("defer")
+                return _hook_output("defer")
             case Allow():
                 # ``allow`` skips Claude's own permission check, so only a rule that names the tool gives it.
-                return _answer("allow") if names(self._policy, tool, hook_input["tool_input"]) else {}
+                return _hook_output("allow") if names(self._policy, tool, hook_input["tool_input"]) else {}
             case Deny(reason):
-                return _answer("deny", permissionDecisionReason=reason)
+                return _hook_output("deny", permissionDecisionReason=reason)
             # Only the calls of subagents have a `file`.
             case Ask() if call.file:
                 reason = (
                     "This tool needs an approval, for which a subagent cannot ask. Leave the call to the main agent."
                 )
-                return _answer("deny", permissionDecisionReason=reason)
+                return _hook_output("deny", permissionDecisionReason=reason)
             case Ask():
-                return _answer("defer")
+                return _hook_output("defer")
 
-    def unasked(self) -> list[TranscriptCall]:
+    def waiting_calls(self) -> list[TranscriptCall]:
         """Return the calls that our hook has deferred, and for which the model has no result yet."""
         return [call for call in self._calls.checked if call.is_waiting]
 
-    def _decided_answer(self, hook_input: Any, decision: Outcome) -> dict[str, Any]:
+    def _output_for_decision(self, hook_input: Any, decision: CallDecision) -> dict[str, Any]:
         """Return the hook's output for the resumed call, given the decision about it."""
         if not decision.allowed:
-            return _answer("deny", permissionDecisionReason=decision.notice)
+            return _hook_output("deny", permissionDecisionReason=decision.notice)
         edits: dict[str, Any] = {}
         if decision.arguments != hook_input["tool_input"]:
             notice = edit_notice(decision.by, decision.arguments)
@@ -206,7 +210,7 @@ class Hooks:
         # The approval replaces Claude's own prompt to a person. It does not override a permission mode or a handler of
         # the user's that decides, unless the policy names the tool.
         has_permission_handler = (
-            self._given.can_use_tool is not None or self._given.permission_prompt_tool_name is not None
+            self._user_options.can_use_tool is not None or self._user_options.permission_prompt_tool_name is not None
         )
         would_prompt = (
             decision.was_asked
@@ -214,10 +218,10 @@ class Hooks:
             and hook_input.get("permission_mode") in _MODES_THAT_PROMPT
         )
         if would_prompt or names(self._policy or {}, hook_input["tool_name"], hook_input["tool_input"]):
-            return _answer("allow", **edits)
+            return _hook_output("allow", **edits)
         return {"hookSpecificOutput": {"hookEventName": "PreToolUse", **edits}}
 
 
-def _answer(decision: str, **extra_fields: Any) -> dict[str, Any]:
+def _hook_output(decision: str, **extra_fields: Any) -> dict[str, Any]:
     """Return the output of a PreToolUse hook for the decision ``allow``, ``deny`` or ``defer``."""
     return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision, **extra_fields}}

@@ -2,7 +2,7 @@
 
 The mode, such as ``plan`` or ``acceptEdits``, can change during a turn, which is one call of `run_claude`. Claude keeps
 it only in memory, so the process after an approval or a crash would start in the configured mode again. Every hook's
-input has the current mode, and `calls.py` stores it in the call's record through `Modes.note`. Before it starts a
+input has the current mode, and `calls.py` stores it in the call's record through `ModeTracker.note`. Before it starts a
 process, `session.py` calls `recover` and then `restore`.
 """
 
@@ -23,7 +23,7 @@ _BYPASS_FLAG = "dangerously-skip-permissions"
 
 
 @dataclass(frozen=True)
-class _Mode:
+class _ModeReport:
     """The permission mode at the time of one hook. It is stored by its field names.
 
     Attributes:
@@ -42,14 +42,14 @@ class _Mode:
     number: int = 0
 
 
-class Modes:
+class ModeTracker:
     """Tracks the main agent's permission mode in one process, beginning where the previous process ended."""
 
     def __init__(self, options: ClaudeAgentOptions) -> None:
-        self._given = options
+        self._user_options = options
         flags = options.extra_args
         self._configured = _BYPASS if _BYPASS_FLAG in flags else flags.get(_MODE_FLAG) or options.permission_mode
-        self._mode: _Mode | None = None
+        self._mode: _ModeReport | None = None
         self._number = 0
 
     def recover(self, calls: list[TranscriptCall], *, continues_turn: bool) -> None:
@@ -57,7 +57,7 @@ class Modes:
 
         If a deploy has changed the mode in the options since, the options win, with a warning.
         """
-        stored = [_Mode(**call.record.fields["mode"]) for call in calls if "mode" in call.record.fields]
+        stored = [_ModeReport(**call.record.fields["mode"]) for call in calls if "mode" in call.record.fields]
         if not stored:
             return
         last = max(stored, key=lambda mode: mode.number)
@@ -76,7 +76,7 @@ class Modes:
         current = hook_input.get("permission_mode")
         if current is None or hook_input.get("agent_id"):  # a subagent may have a mode of its own
             return {}
-        last = self._mode or _Mode(self._configured, current, current)
+        last = self._mode or _ModeReport(self._configured, current, current)
         after_plan = last.after_plan if current == _PLAN else current
         self._number += 1
         self._mode = replace(last, current=current, after_plan=after_plan, number=self._number)
@@ -98,7 +98,7 @@ class Modes:
 
         A process that starts in plan mode does not know the earlier mode, and would switch to ``default``.
         """
-        answer = await self._given.can_use_tool(tool, arguments, context)
+        answer = await self._user_options.can_use_tool(tool, arguments, context)
         is_accepted = tool == "ExitPlanMode" and isinstance(answer, PermissionResultAllow)
         if not is_accepted or self._mode is None:
             return answer

@@ -13,14 +13,16 @@ from claude_agent_sdk import AssistantMessage, Message, StreamEvent, TextBlock, 
 
 from osprotocol._runtime.adapters import AgentStep
 from osprotocol.agents._claude.transcript import TranscriptCall, blocks_of
-from osprotocol.agents._streaming import EVENTS, Stream, as_part, call_part, result_part
+from osprotocol.agents._streaming import EVENTS, Stream, call_part, encode_part, result_part
 
-_NO_MODEL = "<synthetic>"
+_SYNTHETIC_MODEL = "<synthetic>"
 """The model name in the messages that Claude writes itself, such as errors."""
 
 
-class Sender:
-    """Streams for one Claude process. `session.py` calls `repeat` first, `note` for each message, and `settle` last.
+class StreamSender:
+    """Streams for one Claude process.
+
+    `session.py` calls `resend` first, `send_message` for each message, and `end_draft` last.
 
     Attributes:
         _draft: the tokens of the unfinished block. The list object also identifies these parts to the step.
@@ -31,7 +33,7 @@ class Sender:
         self._draft: list[str] = []
         self._tool_by_id: dict[str, str] = {}
 
-    def repeat(self, entries: list[Any], calls: list[TranscriptCall]) -> None:
+    def resend(self, entries: list[Any], calls: list[TranscriptCall]) -> None:
         """Send again the transcript entries from the step's earlier tries, whose parts readers have discarded.
 
         `calls` supplies the tool names for results, which have only the id of their call.
@@ -43,24 +45,24 @@ class Sender:
                     self._send_tool(ToolUseBlock(block["id"], block["name"], block["input"]))
                 elif block["type"] == "tool_result":
                     self._send_tool(ToolResultBlock(block["tool_use_id"], block.get("content")))
-                elif entry["message"].get("model", _NO_MODEL) != _NO_MODEL:
-                    self.settle(block["text"])
+                elif entry["message"].get("model", _SYNTHETIC_MODEL) != _SYNTHETIC_MODEL:
+                    self.end_draft(block["text"])
 
-    def note(self, message: Message) -> None:
+    def send_message(self, message: Message) -> None:
         """Send what a message from Claude adds. Text is sent only for the main agent, and not for subagents."""
         is_main = self._stream and getattr(message, "parent_tool_use_id", None) is None
         if is_main and isinstance(message, StreamEvent):
             if (delta := message.event.get("delta", {})).get("type") == "text_delta":
                 self._draft.append(delta["text"])
-                self._step.send_part(as_part(delta["text"]), self._draft)
+                self._step.send_part(encode_part(delta["text"]), self._draft)
             elif message.event.get("type") == "message_start":
-                self.settle()
+                self.end_draft()
         for block in getattr(message, "content", ()):
-            if is_main and isinstance(message, AssistantMessage) and message.model != _NO_MODEL:
-                self.settle(block.text if isinstance(block, TextBlock) else "")
+            if is_main and isinstance(message, AssistantMessage) and message.model != _SYNTHETIC_MODEL:
+                self.end_draft(block.text if isinstance(block, TextBlock) else "")
             self._send_tool(block)
 
-    def settle(self, text: str = "") -> None:
+    def end_draft(self, text: str = "") -> None:
         """End the draft, given the final text of its block. An empty text means that the block was dropped.
 
         If the text begins with the draft, only the rest is sent. Otherwise, the draft is withdrawn and the whole text
@@ -71,7 +73,7 @@ class Sender:
             self._step.withdraw(draft)
         if rest := text.removeprefix(sent):
             # The new object makes the part a draft that is never withdrawn; see `_send_tool`.
-            self._step.send_part(as_part(rest), object())
+            self._step.send_part(encode_part(rest), object())
 
     def _send_tool(self, block: object) -> None:
         """Send a block if it is a tool call or a result, and the user has asked for events."""

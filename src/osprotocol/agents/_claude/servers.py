@@ -1,7 +1,7 @@
 """Gives the tools of in-process MCP servers the idempotency key of their call.
 
 All of Claude's tool calls happen in one step, but each has its own key (`calls.py`). A tool from
-``create_sdk_mcp_server`` runs in the worker's process, so `Servers` wraps its server to set `call_key` around each
+``create_sdk_mcp_server`` runs in the worker's process, so `McpServers` wraps its server to set `call_key` around each
 call. `session.py` makes `current_step().idempotency_key` return that value. The other servers are *external*: each new
 process of Claude connects to them again, so they may lose their state.
 """
@@ -18,7 +18,7 @@ from typing import Any
 from claude_agent_sdk import ClaudeAgentOptions
 from mcp.types import CallToolRequest
 
-from osprotocol.agents._claude.calls import Calls
+from osprotocol.agents._claude.calls import ProcessCalls
 from osprotocol.agents._claude.transcript import TranscriptCall
 from osprotocol.agents._hosted import setting
 from osprotocol.agents._internals import require_internal
@@ -32,10 +32,10 @@ call_key: ContextVar[str | None] = ContextVar("osprotocol_claude_call_key", defa
 """The idempotency key of the call that an in-process tool is executing, or None."""
 
 
-class Servers:
+class McpServers:
     """The MCP servers of one Claude process. The config of an in-process server has the key ``instance``."""
 
-    def __init__(self, options: ClaudeAgentOptions, calls: Calls) -> None:
+    def __init__(self, options: ClaudeAgentOptions, calls: ProcessCalls) -> None:
         self._config_by_name: dict[str, Any] = options.mcp_servers if isinstance(options.mcp_servers, dict) else {}
         self._calls = calls
 
@@ -54,11 +54,11 @@ class Servers:
     def with_keys(self) -> dict[str, Any]:
         """Return the option `mcp_servers` with copies of the in-process servers that set `call_key`."""
         return {
-            name: config | {"instance": self._copy(name, config["instance"])} if "instance" in config else config
+            name: config | {"instance": self._wrap_server(name, config["instance"])} if "instance" in config else config
             for name, config in self._config_by_name.items()
         }
 
-    def _copy(self, name: str, original: Any) -> Any:
+    def _wrap_server(self, name: str, original: Any) -> Any:
         """Return a copy of a server whose tool calls go through `_execute`.
 
         Newer releases of ``mcp`` have middleware for that. In version 1, the request handler is replaced instead.
@@ -85,7 +85,7 @@ class Servers:
     async def _execute(self, server: str, tool: str, meta: Any, run: Callable[[], Awaitable[Any]]) -> Any:
         """Run a tool by awaiting `run`, with `call_key` set for the call that the request's `meta` names."""
         ids = dict(meta or {})
-        call = self._calls.running(ids.get(_CALL_ID), ids.get(_AGENT_ID, ""))
+        call = self._calls.find_checked(ids.get(_CALL_ID), ids.get(_AGENT_ID, ""))
         # If a call of this tool is pending, the request must name it. Otherwise, a missing call is fine, because Claude
         # also calls tools for itself, such as that of `permission_prompt_tool_name`.
         if self._calls.awaits_result_of(_tool_name(server, tool)):

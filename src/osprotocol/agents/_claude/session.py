@@ -5,7 +5,7 @@ over. Each step returns a `Part`. If a tool call needs an approval, our hook *de
 step. `run_claude` asks people, and the next step's process *resumes* that call. After a crash, the step's next try
 continues from what was stored while it ran.
 
-`_Session` connects the other modules: `transcript.py` stores the conversation, `calls.py` the tool calls, and
+`_ClaudeProcess` connects the other modules: `transcript.py` stores the conversation, `calls.py` the tool calls, and
 `hooks.py` applies the policy. Claude resumes only one call per process, so any other unfinished calls are *queued* for
 further steps.
 """
@@ -34,15 +34,15 @@ from claude_agent_sdk.types import DeferredToolUse
 
 from osprotocol._runtime.adapters import AgentStep
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._claude.calls import Calls
-from osprotocol.agents._claude.closures import ClosedOver
+from osprotocol.agents._claude.calls import ProcessCalls
+from osprotocol.agents._claude.closures import ClosureVariables
 from osprotocol.agents._claude.hooks import Hooks
-from osprotocol.agents._claude.sending import Sender
-from osprotocol.agents._claude.servers import Servers, call_key
-from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
-from osprotocol.agents._claude.transcript import FOR_CALLER, Entries, Transcript, TranscriptCall, is_prompt
-from osprotocol.agents._claude.variables import Changes
-from osprotocol.agents._decisions import Outcome
+from osprotocol.agents._claude.sending import StreamSender
+from osprotocol.agents._claude.servers import McpServers, call_key
+from osprotocol.agents._claude.totals import TurnCounter, combine_results, out_of_turns, session_error, spent_in
+from osprotocol.agents._claude.transcript import FOR_CALLER, Entries, SessionTranscript, TranscriptCall, is_prompt
+from osprotocol.agents._claude.variables import VariableChanges
+from osprotocol.agents._decisions import CallDecision
 from osprotocol.agents._hosted import agent_step, key_prefix, this_run, warn
 from osprotocol.agents._mcp_sessions import warn_of_new_session
 from osprotocol.agents._streaming import Stream
@@ -52,9 +52,9 @@ from osprotocol.codec import StepCodec
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError
 
-_RESULT = frozenset(result_field.name for result_field in fields(ResultMessage))
+_RESULT_FIELDS = frozenset(result_field.name for result_field in fields(ResultMessage))
 """The fields of `ResultMessage` in the installed SDK. A stored result may come from a version with other fields."""
-CONTINUE = "Continue from where you left off."
+CONTINUE_PROMPT = "Continue from where you left off."
 """The prompt with which we make Claude continue. Journals and session files contain it, so it must never change."""
 
 
@@ -91,7 +91,7 @@ class Part:
     has_more: bool = False
 
 
-class Parts(StepCodec[Part]):
+class PartCodec(StepCodec[Part]):
     """Converts a `Part` to and from JSON."""
 
     def dump(self, value: Part) -> Any:
@@ -100,7 +100,7 @@ class Parts(StepCodec[Part]):
     def load(self, data: Any) -> Part:
         if not isinstance(data, dict):  # A person has supplied the result of an interrupted step.
             return Part(ResultMessage("success", 0, 0, False, 0, "", result=str(data)))
-        result_fields = {name: value for name, value in data["result"].items() if name in _RESULT}
+        result_fields = {name: value for name, value in data["result"].items() if name in _RESULT_FIELDS}
         if result_fields["deferred_tool_use"] is not None:
             result_fields["deferred_tool_use"] = DeferredToolUse(**result_fields["deferred_tool_use"])
         return Part(**data | {"result": ResultMessage(**result_fields)})
@@ -112,8 +112,8 @@ class Turn:
 
     Attributes:
         variables: the workflow's variables that the user's callbacks can change.
-        earlier: the parts of the run's earlier turns.
-        past: the parts of this turn so far. `run_claude` appends to it.
+        earlier_turn_parts: the parts of the run's earlier turns.
+        parts: the parts of this turn so far. `run_claude` appends to it.
         decision: the decision about the call that the last part has deferred. `run_claude` sets it.
         failure: the error that the last part has left for the next step to raise. It is not stored, so a retry of the
             run continues the session.
@@ -124,10 +124,10 @@ class Turn:
     policy: Policy | None
     on_message: Callable[[Message], Awaitable[None] | None] | None
     stream: Stream
-    variables: ClosedOver
-    earlier: list[Part]
-    past: list[Part] = field(default_factory=list)
-    decision: Outcome | None = None
+    variables: ClosureVariables
+    earlier_turn_parts: list[Part]
+    parts: list[Part] = field(default_factory=list)
+    decision: CallDecision | None = None
     failure: Exception | None = None
 
     async def next_part(self) -> Part:
@@ -138,23 +138,25 @@ class Turn:
         record = CallRecord.in_step(step_identity, None, "session", None)
         is_repeated = bool(record.fields)
         if not is_repeated:
-            follows_failure = self.past and self.past[-1].has_failed
+            follows_failure = self.parts and self.parts[-1].has_failed
             record.update(shares_key=this_run().was_begun_by_old_release(step) and not follows_failure)
         if self.failure is not None:
             raise self.failure
         if record.fields["shares_key"]:
             warn("An earlier release began this step of Claude, so its calls share one idempotency key", in_steps=True)
-        changes = Changes(self.variables, step_identity)
-        async with changes.kept():
-            return await _Session(self, step, step_identity, changes, record.fields["shares_key"]).run(is_repeated)
+        changes = VariableChanges(self.variables, step_identity)
+        async with changes.recording():
+            return await _ClaudeProcess(self, step, step_identity, changes, record.fields["shares_key"]).run(
+                is_repeated
+            )
 
 
 def _is_users_prompt(entry: Any) -> bool:
-    """Return whether a transcript entry is a prompt other than our own `CONTINUE`."""
-    return is_prompt(entry) and entry["message"]["content"] != CONTINUE
+    """Return whether a transcript entry is a prompt other than our own `CONTINUE_PROMPT`."""
+    return is_prompt(entry) and entry["message"]["content"] != CONTINUE_PROMPT
 
 
-class _Session:
+class _ClaudeProcess:
     """One try of a step, with its Claude process. Call `run` once.
 
     Args:
@@ -167,25 +169,27 @@ class _Session:
     Attributes:
         _results: the result messages of this process. There is one for each prompt or resumed call that Claude has
             worked on.
-        _is_new: whether the turn begins a new session, instead of continuing a conversation.
-        _continues: whether an earlier step or try has begun this turn.
-        _has_prompt: whether the user's prompt has yet to be sent.
+        _is_new_session: whether the turn begins a new session, instead of continuing a conversation.
+        _continues_turn: whether an earlier step or try has begun this turn.
+        _must_send_prompt: whether the user's prompt has yet to be sent.
         _is_last_turn: whether `max_turns` is used up, so that this process may only finish the resumed call.
         _is_before_request: whether the previous process was interrupted when it was the model's turn to respond.
     """
 
-    def __init__(self, turn: Turn, step: AgentStep, step_identity: object, changes: Changes, shares_key: bool) -> None:
-        self._turn, self._given, self._past = turn, turn.options, turn.past
-        self._transcript = Transcript(turn.options, step_identity)
-        self._calls = Calls(turn.options, self._transcript, changes, step.idempotency_key, shares_key=shares_key)
-        self._hooks, self._sender = Hooks(turn.options, turn.policy, self._calls), Sender(step, turn.stream)
+    def __init__(
+        self, turn: Turn, step: AgentStep, step_identity: object, changes: VariableChanges, shares_key: bool
+    ) -> None:
+        self._turn, self._user_options, self._past_parts = turn, turn.options, turn.parts
+        self._transcript = SessionTranscript(turn.options, step_identity)
+        self._calls = ProcessCalls(turn.options, self._transcript, changes, step.idempotency_key, shares_key=shares_key)
+        self._hooks, self._sender = Hooks(turn.options, turn.policy, self._calls), StreamSender(step, turn.stream)
         self._results: list[ResultMessage] = []
-        self._turns, self._usd = Turns(), 0.0
-        self._is_new = turn.options.resume is None and not turn.options.continue_conversation
-        self._continues = bool(turn.past or self._transcript.added)
-        self._has_prompt = turn.past[-1].owes_prompt if turn.past else not self._continues
+        self._turns, self._usd = TurnCounter(), 0.0
+        self._is_new_session = turn.options.resume is None and not turn.options.continue_conversation
+        self._continues_turn = bool(turn.parts or self._transcript.added)
+        self._must_send_prompt = turn.parts[-1].owes_prompt if turn.parts else not self._continues_turn
         self._is_last_turn = self._is_before_request = False
-        self._servers = Servers(turn.options, self._calls)
+        self._servers = McpServers(turn.options, self._calls)
         step_key = step.idempotency_key
         # An in-process tool sees the idempotency key of its own call; see `servers.py`.
         step.use_keys(lambda: call_key.get() or step_key)
@@ -198,7 +202,7 @@ class _Session:
         """
         transcript, part = self._transcript, None
         await self._open(is_repeated)
-        self._calls.modes.recover(transcript.calls, continues_turn=self._continues)
+        self._calls.modes.recover(transcript.calls, continues_turn=self._continues_turn)
         self._warn_of_new_sessions()
         try:
             part = await self._run()
@@ -208,7 +212,7 @@ class _Session:
             self._turn.failure = error
             # The positional arguments are the subtype, two durations, `is_error`, `num_turns` and the session's id.
             fallback_result = ResultMessage("error_during_execution", 0, 0, True, 0, transcript.session)
-            part = replace(self._part([fallback_result, *self._results][-1]), has_failed=True)
+            part = replace(self._make_part([fallback_result, *self._results][-1]), has_failed=True)
         finally:
             # Claude's own file is out of date if Claude has worked on a copy, or if we have written a deferral.
             if transcript.added and (transcript.is_copy or (part is not None and part.result.deferred_tool_use)):
@@ -219,13 +223,15 @@ class _Session:
 
     async def _open(self, is_repeated: bool) -> None:
         """Load the transcript, decide which call Claude resumes, and take over the output of earlier tries."""
-        transcript, calls, options = self._transcript, self._calls, self._given
-        session = transcript.session or (self._past[-1].result.session_id if self._past else options.resume or "")
+        transcript, calls, options = self._transcript, self._calls, self._user_options
+        session = transcript.session or (
+            self._past_parts[-1].result.session_id if self._past_parts else options.resume or ""
+        )
         if not session and options.continue_conversation:
             session = await transcript.newest_session()
-        earlier_entries = [part.entries for part in self._turn.earlier if part.result.session_id == session]
-        await transcript.open(session, earlier_entries, [part.entries for part in self._past])
-        if self._continues:
+        earlier_entries = [part.entries for part in self._turn.earlier_turn_parts if part.result.session_id == session]
+        await transcript.open(session, earlier_entries, [part.entries for part in self._past_parts])
+        if self._continues_turn:
             self._recover()
             # Use a copy after an earlier try, whose process may still be writing to the local file.
             transcript.is_copy |= is_repeated or bool(transcript.added)
@@ -234,17 +240,17 @@ class _Session:
         else:
             calls.close_earlier_turn()
         if session and not (transcript.is_copy and options.session_store is None):
-            await transcript.save(may_replace=self._continues)
+            await transcript.save(may_replace=self._continues_turn)
         recovered_entries = transcript.added.get("", [])
-        if options.fork_session and not self._past:  # A fork's file also has the earlier turns, so skip those.
+        if options.fork_session and not self._past_parts:  # A fork's file also has the earlier turns, so skip those.
             prompt_indexes = [index for index, entry in enumerate(recovered_entries) if _is_users_prompt(entry)]
             recovered_entries = recovered_entries[max(prompt_indexes, default=0) :]
-        self._sender.repeat(recovered_entries, transcript.calls)
+        self._sender.resend(recovered_entries, transcript.calls)
         self._turns.recover(recovered_entries)
 
     def _recover(self) -> None:
         """Restore the state of a turn that continues: the directory, the resumed call, and the decision about it."""
-        calls, hooks, last_part = self._calls, self._hooks, self._past[-1] if self._past else None
+        calls, hooks, last_part = self._calls, self._hooks, self._past_parts[-1] if self._past_parts else None
         if last_part is not None:
             # Old releases only: a part without `directory` gets it from the ``cwd`` of its first and last entries.
             directories = [
@@ -270,13 +276,13 @@ class _Session:
 
     def _warn_of_new_sessions(self) -> None:
         """Warn about each external MCP server that was used before, because this process connects to it anew."""
-        parts = [part.entries for part in (*self._turn.earlier, *self._past)]
+        parts = [part.entries for part in (*self._turn.earlier_turn_parts, *self._past_parts)]
         for server in self._servers.external_names(self._transcript.executed_calls(parts)):
             warn_of_new_session(server)
 
-    def _options(self) -> ClaudeAgentOptions:
+    def _process_options(self) -> ClaudeAgentOptions:
         """Return the options for the process: the user's, with our hooks, our store, and what is needed to resume."""
-        options = self._given
+        options = self._user_options
         overrides: dict[str, Any] = {"session_store": self._transcript, "session_store_flush": "eager"}
         # Stream events are needed to send tokens, and to count the turns across processes.
         if self._turn.stream or (self._turn.policy is not None and options.max_turns):
@@ -291,19 +297,24 @@ class _Session:
         overrides |= {"resume": self._transcript.session or None, "continue_conversation": False}
         if self._is_before_request:
             overrides["env"] = overrides.get("env", options.env) | {"CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1"}
-        if self._continues:
+        if self._continues_turn:
             # These options apply only to the start of the turn, so reset them to None.
             overrides |= dict.fromkeys(("session_id", "resume_session_at", "resume_drops_turn"))
-            overrides |= {"fork_session": False} | self._limits_left() | self._directory()
+            overrides |= {"fork_session": False} | self._remaining_limits() | self._directory_options()
         return self._calls.modes.restore(replace(options, hooks=self._hooks.matchers(), **overrides))
 
-    def _directory(self) -> dict[str, Any]:
+    def _directory_options(self) -> dict[str, Any]:
         """Return the options that start Claude in the directory where its shell was, but in the same project.
 
         Raises:
             FileNotFoundError: the directory is gone, and the resumed call would run in the wrong place.
         """
-        options, root, call, decision = self._given, Path(self._calls.root), self._calls.resumed, self._hooks.decision
+        options, root, call, decision = (
+            self._user_options,
+            Path(self._calls.root),
+            self._calls.resumed,
+            self._hooks.decision,
+        )
         if (cwd := (root / self._calls.directory).resolve()) == root:
             return {}
         if not cwd.is_dir():
@@ -324,39 +335,39 @@ class _Session:
             "extra_args": {"project-config-root": str(root)} | options.extra_args,
         }
 
-    def _limits_left(self) -> dict[str, Any]:
+    def _remaining_limits(self) -> dict[str, Any]:
         """Return options with the remainder of `max_turns` and `max_budget_usd`, which Claude counts per process.
 
         If no turns are left, this also sets `_is_last_turn`, and makes the hooks deny new calls.
         """
         remaining: dict[str, Any] = {}
-        if self._given.max_turns:
-            turns = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past)
+        if self._user_options.max_turns:
+            turns = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past_parts)
             turns += self._turns.count
             # Claude asks the model once more after the resumed call, whatever the limit is.
-            if turns >= self._given.max_turns and not self._calls.queued:
-                self._is_last_turn, self._hooks.denial = True, "No turns are left."
-            remaining["max_turns"] = max(self._given.max_turns - turns, 1)
-        if self._given.max_budget_usd is not None:
-            recorded_costs = [part.usd for part in self._past if part.usd is not None]
+            if turns >= self._user_options.max_turns and not self._calls.queued:
+                self._is_last_turn, self._hooks.denial_reason = True, "No turns are left."
+            remaining["max_turns"] = max(self._user_options.max_turns - turns, 1)
+        if self._user_options.max_budget_usd is not None:
+            recorded_costs = [part.usd for part in self._past_parts if part.usd is not None]
             # Old releases only: if a part has no cost, use Claude's running total.
             spent = (
                 sum(recorded_costs)
-                if len(recorded_costs) == len(self._past)
-                else self._past[-1].result.total_cost_usd or 0
+                if len(recorded_costs) == len(self._past_parts)
+                else self._past_parts[-1].result.total_cost_usd or 0
             )
             remaining["max_budget_usd"] = max(
-                self._given.max_budget_usd - spent, 1e-9
+                self._user_options.max_budget_usd - spent, 1e-9
             )  # Claude requires a positive budget.
         return remaining
 
     async def _run(self) -> Part:
         """Run the process, check how it has ended, and return the part that says how the turn continues."""
-        earlier_results = [part.result for part in self._past]
+        earlier_results = [part.result for part in self._past_parts]
         await self._run_process(earlier_results)
         result = self._final_result(earlier_results)
-        part = self._part(result)
-        call = self._held(result)
+        part = self._make_part(result)
+        call = self._call_to_approve(result)
         self._check_approvals(call)
         self._check_decided_call()
         if result.deferred_tool_use is not None:
@@ -365,7 +376,7 @@ class _Session:
             return part
         if self._calls.resumed and self._calls.resumed.is_open:
             raise RuntimeError(f"Claude did not resume its call of {self._calls.resumed.tool}")
-        return replace(part, has_more=True, owes_prompt=self._has_prompt)
+        return replace(part, has_more=True, owes_prompt=self._must_send_prompt)
 
     async def _run_process(self, earlier_results: list[ResultMessage]) -> None:
         """Run the process to its end, and charge its cost to the run even if it fails.
@@ -374,26 +385,30 @@ class _Session:
         """
         results = self._results
         try:
-            await self._follow()
+            await self._read_messages()
         except ProcessError as error:
             # If a continued turn ends in an error result, report that result with the numbers of the whole turn. The
             # SDK raises a plain `ProcessError` for it after an interruption, and a `ResultError` otherwise.
-            is_explained = self._continues and results and results[-1].is_error
+            is_explained = self._continues_turn and results and results[-1].is_error
             if not is_explained:
                 raise
             if not self._is_last_turn:
                 result_error = error if isinstance(error, ResultError) else None
-                raise session_error(added_up([*earlier_results, results[-1]]), self._given, result_error) from None
+                raise session_error(
+                    combine_results([*earlier_results, results[-1]]), self._user_options, result_error
+                ) from None
         finally:
-            self._sender.settle()
-            self._usd, tokens = spent_in(results[-1], earlier_results, is_new=self._is_new) if results else (0, 0)
+            self._sender.end_draft()
+            self._usd, tokens = (
+                spent_in(results[-1], earlier_results, is_new=self._is_new_session) if results else (0, 0)
+            )
             current_step().spend(usd=self._usd, tokens=tokens)
         # `duration_api_ms` is a running total, so it grows only if this process has asked the model.
         has_response = results and results[-1].duration_api_ms > (
             earlier_results[-1].duration_api_ms if earlier_results else 0
         )
         if has_response and not tokens:
-            warn_of_missing_usage(self._given.model)
+            warn_of_missing_usage(self._user_options.model)
 
     def _final_result(self, earlier_results: list[ResultMessage]) -> ResultMessage:
         """Return the last result of the process. Raise an error if a hook has failed or no turns were left."""
@@ -402,19 +417,22 @@ class _Session:
         if not self._results:
             raise RuntimeError("the session ended without a result")
         if self._is_last_turn:
-            raise session_error(added_up([*earlier_results, out_of_turns(self._results[-1])]), self._given)
+            raise session_error(
+                combine_results([*earlier_results, out_of_turns(self._results[-1])]), self._user_options
+            )
         return self._results[-1]
 
     def _check_approvals(self, stopped_for: TranscriptCall | None) -> None:
         """Raise an error if our hook has deferred a call, but Claude has not stopped for any.
 
-        `stopped_for` is the result of `_held`. This also warns about deferred calls that Claude has rejected itself.
+        `stopped_for` is the result of `_call_to_approve`. This also warns about deferred calls that Claude has rejected
+        itself.
         """
         for call in self._calls.checked:
             is_refused = call.is_held and not (call.is_waiting or call.record.fields["hooks"])
             if is_refused:
                 warn(f"Claude has refused a call of {call.tool} itself, so nobody was asked about it", in_steps=True)
-        waiting = self._hooks.unasked()
+        waiting = self._hooks.waiting_calls()
         if waiting and stopped_for is None:
             raise RuntimeError(f"Claude did not stop for the approval of {waiting[0].tool}, so the call has not run")
 
@@ -436,7 +454,7 @@ class _Session:
 
         `deferred` is the call as Claude reports it. `call` is None if the user's own hook has deferred it.
         """
-        has_files = not self._is_new or self._transcript.added or self._given.enable_file_checkpointing
+        has_files = not self._is_new_session or self._transcript.added or self._user_options.enable_file_checkpointing
         if not has_files:
             advice = "its files are not in the folder of this process; set CLAUDE_CONFIG_DIR instead of HOME"
             raise InvalidOptionError("ClaudeAgentOptions.env", f"the session cannot be continued, because {advice}")
@@ -446,21 +464,21 @@ class _Session:
         self._transcript.defer(call)
         return replace(
             part,
-            call=[call.response, call.place],
+            call=[call.response, call.index],
             owes_prompt=self._owes_prompt(),
             hook_answers=call.record.fields["hooks"],
         )
 
-    def _part(self, result: ResultMessage) -> Part:
+    def _make_part(self, result: ResultMessage) -> Part:
         return Part(result, self._transcript.added, self._turns.count, self._usd, directory=self._calls.directory)
 
-    def _held(self, result: ResultMessage) -> TranscriptCall | None:
+    def _call_to_approve(self, result: ResultMessage) -> TranscriptCall | None:
         """Return the waiting call to ask people about next, or None if the policy has deferred none.
 
         If Claude has stopped for a call that our hook deferred, this is the first waiting call in the model's order.
         Otherwise it is the first queued call, if that is waiting.
         """
-        deferred, waiting = result.deferred_tool_use, self._hooks.unasked()
+        deferred, waiting = result.deferred_tool_use, self._hooks.waiting_calls()
         if deferred and any(call.id == deferred.id for call in waiting):
             return next(call for call in (*self._transcript.calls, *waiting) if call in waiting)
         return next(
@@ -470,28 +488,28 @@ class _Session:
 
     def _owes_prompt(self) -> bool:
         """Return whether Claude has stopped while finishing the resumed call's turn, before it reached the prompt."""
-        return self._has_prompt and self._calls.resumed is not None and len(self._results) == 1
+        return self._must_send_prompt and self._calls.resumed is not None and len(self._results) == 1
 
-    async def _follow(self) -> None:
+    async def _read_messages(self) -> None:
         """Start the process, and handle its messages until it ends or must be stopped."""
         hooks, transcript, background_tasks = self._hooks, self._transcript, set[str]()
         is_in_turn = self._calls.resumed or self._is_before_request
-        sends_prompt = self._has_prompt and not self._calls.queued
+        sends_prompt = self._must_send_prompt and not self._calls.queued
         # In the middle of a turn, Claude continues by itself. Otherwise it needs a prompt, the user's or ours.
-        prompt = self._turn.prompt if sends_prompt else _nothing() if is_in_turn else CONTINUE
+        prompt = self._turn.prompt if sends_prompt else _no_prompts() if is_in_turn else CONTINUE_PROMPT
         # Only a cancellation makes `query` stop its process before it returns. Rescheduling this timeout causes one.
         stop = asyncio.timeout(None)
         try:
             async with stop:
-                async for message in query(prompt=prompt, options=self._options()):
+                async for message in query(prompt=prompt, options=self._process_options()):
                     kind, data = (message.subtype, message.data) if isinstance(message, SystemMessage) else ("", {})
                     if kind in ("task_started", "task_notification"):
                         (background_tasks.add if kind == "task_started" else background_tasks.discard)(data["task_id"])
                     # Claude sends ``init`` whenever it begins a turn.
                     hooks.is_prompted |= kind == "init"
                     try:
-                        if not (transcript.is_closed or self._calls.puts_off(message)):
-                            await self._note(message)
+                        if not (transcript.is_closed or self._calls.is_deferral_notice(message)):
+                            await self._handle_message(message)
                     except Exception as error:  # noqa: BLE001 - raised when the process has ended
                         hooks.failure, transcript.is_closed = error, True
                     # Once the transcript is closed, wait for a normal exit, unless Claude would keep working or a
@@ -506,21 +524,21 @@ class _Session:
             if not stop.expired():
                 raise
 
-    async def _note(self, message: Message) -> None:
+    async def _handle_message(self, message: Message) -> None:
         """Record, count and stream a message from Claude, and pass it to the user's `on_message`."""
-        await self._calls.note(message)
+        await self._calls.store_results(message)
         self._turns.note(message)
-        self._sender.note(message)
+        self._sender.send_message(message)
         if isinstance(message, ResultMessage):
             # Report the call that people will be asked about, which may not be the one that Claude names.
-            if (call := self._held(message)) and not message.is_error:
+            if (call := self._call_to_approve(message)) and not message.is_error:
                 deferred = DeferredToolUse(call.id, call.tool, call.record.fields["input"])
                 message = replace(message, deferred_tool_use=deferred, stop_reason="tool_deferred", result="")
             self._results.append(self._turns.with_recovered(message))
             # The turn is suspended, so ignore what follows. The end of a background task would make Claude begin
             # another turn.
             self._transcript.is_closed = bool(call or self._calls.queued)
-        is_wanted = self._given.include_partial_messages or not isinstance(message, StreamEvent)
+        is_wanted = self._user_options.include_partial_messages or not isinstance(message, StreamEvent)
         if (
             is_wanted
             and self._turn.on_message
@@ -529,7 +547,7 @@ class _Session:
             await callback_result
 
 
-async def _nothing() -> AsyncIterator[Any]:
+async def _no_prompts() -> AsyncIterator[Any]:
     """Yield no prompts, so that Claude only continues its unfinished turn."""
     no_prompts: tuple[Any, ...] = ()
     for prompt in no_prompts:

@@ -20,20 +20,20 @@ _MODEL_TOKENS = ("inputTokens", "outputTokens", "cacheCreationInputTokens", "cac
 """The token counts of each model in `ResultMessage.model_usage`, which includes subagents."""
 
 
-class Turns:
+class TurnCounter:
     """Counts the responses of the main agent's model in one step, as the option `max_turns` does.
 
     `ResultMessage.num_turns` is no substitute, because it counts tool results.
 
     Attributes:
-        _ids: the message ids of the responses in this process.
-        _streams: the number of streamed responses that have ended in this process.
+        _message_ids: the message ids of the responses in this process.
+        _stream_count: the number of streamed responses that have ended in this process.
         _recovered: the token counts of each response from the step's earlier tries.
     """
 
     def __init__(self) -> None:
-        self._ids: set[str | None] = set()
-        self._streams = 0
+        self._message_ids: set[str | None] = set()
+        self._stream_count = 0
         self._recovered: list[dict[str, int]] = []
 
     def recover(self, entries: list[Any]) -> None:
@@ -54,9 +54,9 @@ class Turns:
     def note(self, message: Message) -> None:
         """Count a message from Claude, if it belongs to a response of the main agent."""
         if isinstance(message, AssistantMessage) and message.parent_tool_use_id is None:
-            self._ids.add(message.message_id)
+            self._message_ids.add(message.message_id)
         elif isinstance(message, StreamEvent) and message.parent_tool_use_id is None:
-            self._streams += message.event.get("type") == "message_stop"
+            self._stream_count += message.event.get("type") == "message_stop"
 
     @property
     def count(self) -> int:
@@ -65,10 +65,10 @@ class Turns:
         Neither count is reliable alone: a gateway may give all responses the same id, and a response may not be
         streamed.
         """
-        return len(self._recovered) + max(len(self._ids), self._streams)
+        return len(self._recovered) + max(len(self._message_ids), self._stream_count)
 
 
-def added_up(parts: list[ResultMessage]) -> ResultMessage:
+def combine_results(parts: list[ResultMessage]) -> ResultMessage:
     """Return the last result, with the numbers of all parts added up."""
     if len(parts) == 1:
         return parts[0]
@@ -134,7 +134,7 @@ def session_error(total: ResultMessage, options: ClaudeAgentOptions, error: Resu
     limit.
 
     Args:
-        total: the result of the whole session, from `added_up`.
+        total: the result of the whole session, from `combine_results`.
         options: the user's options.
         error: the error that the SDK has raised, if any. Its text is kept unless it is about a limit.
     """

@@ -2,12 +2,12 @@
 
 Claude Code (*Claude*) writes a conversation as JSON lines, called *entries*. There is a main file, and one file per
 subagent. Entries of the conversation have a ``uuid`` and point to their predecessor with ``parentUuid``; bookkeeping
-entries have neither. `Transcript` is passed to the SDK as its session store, and so receives each new entry. It also
-finds the tool calls in the entries, and writes entries of its own to control which call Claude resumes.
+entries have neither. `SessionTranscript` is passed to the SDK as its session store, and so receives each new entry. It
+also finds the tool calls in the entries, and writes entries of its own to control which call Claude resumes.
 
 The journal has only the entries that this run has added. The session's *home*, which is Claude's local file or the
-user's own store, has what came before. It is also where a later *turn* (a new prompt) looks, so `Transcript.save` keeps
-it up to date.
+user's own store, has what came before. It is also where a later *turn* (a new prompt) looks, so
+`SessionTranscript.save` keeps it up to date.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Entries = dict[str, list[Any]]
 """The entries of a session, by file name. The main file has the empty name, and the others belong to subagents."""
 FOR_CALLER = "osprotocol-deferred-for-caller"
 """The type of our entry which says that the user's own hook has deferred a call, so that a later turn may resume it."""
-_SHARED = ("sessionId", "timestamp", "cwd", "version", "isSidechain")
+_COPIED_FIELDS = ("sessionId", "timestamp", "cwd", "version", "isSidechain")
 """The fields that an entry written by us copies from an entry of Claude's."""
 
 
@@ -42,7 +42,7 @@ class TranscriptCall:
     Attributes:
         file: the name of its file; empty for the main agent.
         response: the ``uuid`` of the entry that contains the call.
-        place: the index among that entry's calls. With `response`, it identifies the call.
+        index: the index among that entry's calls. With `response`, it identifies the call.
         id: the model's id for the call, which may not be unique.
         tool: the name of the tool.
         arguments: the arguments as the model gave them.
@@ -54,7 +54,7 @@ class TranscriptCall:
 
     file: str
     response: str
-    place: int
+    index: int
     id: str
     tool: str
     arguments: dict[str, Any]
@@ -66,7 +66,7 @@ class TranscriptCall:
     @cached_property
     def record(self) -> CallRecord:
         """The call's record in the journal. `calls.py` lists its fields."""
-        return CallRecord.in_step(self.response, self.place, "", None)
+        return CallRecord.in_step(self.response, self.index, "", None)
 
     @property
     def is_held(self) -> bool:
@@ -79,7 +79,7 @@ class TranscriptCall:
         """Whether the call is held, and has no result in the transcript or in its record."""
         return self.is_open and self.is_held and "result" not in self.record.fields
 
-    def is_put_off(self, id: str, result: object) -> bool:
+    def is_deferral_notice(self, id: str, result: object) -> bool:
         """Return whether a tool result is only Claude's placeholder for this waiting call.
 
         Claude defers just one call per response. For other deferred calls, it writes a result that tells the model to
@@ -111,7 +111,7 @@ def _uuids(entries: list[Any]) -> set[str]:
     return {entry["uuid"] for entry in entries if "uuid" in entry}
 
 
-class Transcript(SessionStore):
+class SessionTranscript(SessionStore):
     """The transcript as one Claude process sees it, and the session store of that process.
 
     The constructor loads what the step's earlier tries have stored. `session.py` then calls `open`, and `save` before
@@ -130,41 +130,43 @@ class Transcript(SessionStore):
         is_copy: whether Claude must work on a temporary copy, which the SDK makes from `load`. That is needed if the
             local file is not as this run has left the session.
         is_closed: whether Claude's further entries are dropped, because they must not become part of the conversation.
-        _increments: how many records with entries the journal has for this step.
-        _batch: the list that was last passed to `append`.
+        _record_count: how many records with entries the journal has for this step.
+        _last_batch: the list that was last passed to `append`.
         _unstored: the added entries that are not yet in the journal.
     """
 
     def __init__(self, options: ClaudeAgentOptions, step: object) -> None:
-        self._store, self._step, self._increments = options.session_store, step, 0
+        self._user_store, self._step, self._record_count = options.session_store, step, 0
         self._project, env = project_key_for_directory(options.cwd), os.environ | options.env
         self._folder = Path(env.get("CLAUDE_CONFIG_DIR") or Path(env.get("HOME") or Path.home(), ".claude"), "projects")
-        self._batch: list[Any] | None = None
+        self._last_batch: list[Any] | None = None
         self._unstored: Entries = {}
         self.files: Entries = {"": []}
         self.added: Entries = {}
         self.calls: list[TranscriptCall] = []
         self.session, self.grown = "", asyncio.Event()
         self.is_copy = self.is_closed = False
-        while stored := self._increment().fields:
-            self.session, self._increments = stored["session"], self._increments + 1
+        while stored := self._next_record().fields:
+            self.session, self._record_count = stored["session"], self._record_count + 1
             for name, entries in stored["entries"].items():
                 self.added.setdefault(name, []).extend(entries)
 
-    def _increment(self) -> CallRecord:
+    def _next_record(self) -> CallRecord:
         """Return the next of the step's numbered records. Its fields are empty unless an earlier try has stored it."""
-        return CallRecord.in_step(self._step, self._increments, "transcript", None)
+        return CallRecord.in_step(self._step, self._record_count, "transcript", None)
 
-    def record(self) -> None:
+    def store_new_entries(self) -> None:
         """Store the new entries in the journal. They become durable with the run's next write."""
         if self._unstored:
-            self._increment().update(session=self.session, entries=self._unstored)
-            self._unstored, self._increments = {}, self._increments + 1
+            self._next_record().update(session=self.session, entries=self._unstored)
+            self._unstored, self._record_count = {}, self._record_count + 1
 
     async def newest_session(self) -> str:
         """Return the id of the session that `continue_conversation` continues, or an empty string if there is none."""
         sessions = await (
-            self._store.list_sessions(self._project) if self._store is not None else asyncio.to_thread(self._list)
+            self._user_store.list_sessions(self._project)
+            if self._user_store is not None
+            else asyncio.to_thread(self._list_local_sessions)
         )
         return str(max(sessions, key=lambda session: session["mtime"])["session_id"]) if sessions else ""
 
@@ -180,7 +182,7 @@ class Transcript(SessionStore):
             FileNotFoundError: this turn continues a conversation that this machine does not have.
         """
         self.session = session
-        home = await self._home()
+        home = await self._read_home()
         home_uuids, turn_entries = _uuids(home), [entry for part in (*parts, self.added) for entry in part.get("", ())]
         # The earlier conversation is the home, plus those steps of earlier turns that the home lacks.
         earlier_entries = home + [
@@ -252,7 +254,7 @@ class Transcript(SessionStore):
         With `is_ours` False, the entry completes an earlier turn, so it is not stored with this step.
         """
         last = next((entry for entry in reversed(self.files[""]) if "uuid" in entry), {"uuid": None})
-        copied_fields = {name: last.get(name) for name in _SHARED}
+        copied_fields = {name: last.get(name) for name in _COPIED_FIELDS}
         chained = copied_fields | {"parentUuid": last["uuid"], "uuid": random_uuid()}
         (self._add if is_ours else self._index)("", [fields if fields["type"] == FOR_CALLER else chained | fields])
 
@@ -268,8 +270,8 @@ class Transcript(SessionStore):
     def _corrected(self, entry: Any) -> Any:
         """Return an entry from Claude, or a deferral in its place if it is the placeholder result of a waiting call."""
         for block, call in product(blocks_of(entry, "tool_result"), self.calls):
-            if call.is_put_off(block["tool_use_id"], block.get("content")):
-                return {name: entry.get(name) for name in ("uuid", "parentUuid", *_SHARED)} | call.deferral()
+            if call.is_deferral_notice(block["tool_use_id"], block.get("content")):
+                return {name: entry.get(name) for name in ("uuid", "parentUuid", *_COPIED_FIELDS)} | call.deferral()
         return entry
 
     async def save(self, *, may_replace: bool = True) -> None:
@@ -278,22 +280,22 @@ class Transcript(SessionStore):
         The user's store gets the missing entries, and a local file is rewritten. A local file that has entries which we
         lack has *diverged*. It is replaced only with `may_replace`, and is then kept as a backup.
         """
-        home, entries = await self._home(), self.files[""]
+        home, entries = await self._read_home(), self.files[""]
         home_uuids, our_uuids = _uuids(home), _uuids(entries)
         if _uuids(before := list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))):
             # Claude resumed the session by its title or path, so `open` could not read its beginning.
             entries = before + entries
         missing = [entry for entry in entries if "uuid" in entry and entry["uuid"] not in home_uuids]
         # Our `FOR_CALLER` entry has no uuid. If it is saved, it is last in the home, or followed only by the entry from
-        # `_end`.
+        # `_resume_marker`.
         missing += [entry for entry in entries[-1:] if entry.get("type") == FOR_CALLER and entry not in home[-2:]]
         has_diverged = bool(home_uuids - _uuids(entries))
-        if self._store is not None and missing:
-            await self._store.append(self._key(), missing + self._end())
-        elif self._store is None and (may_replace if has_diverged else missing):
-            await asyncio.to_thread(self._replace, entries + self._end(), has_diverged)
+        if self._user_store is not None and missing:
+            await self._user_store.append(self._key(), missing + self._resume_marker())
+        elif self._user_store is None and (may_replace if has_diverged else missing):
+            await asyncio.to_thread(self._replace_local_file, entries + self._resume_marker(), has_diverged)
 
-    def _end(self) -> list[Any]:
+    def _resume_marker(self) -> list[Any]:
         """Return a list with the entry that makes Claude resume after our last message, or an empty list.
 
         Claude resumes at the message that the ``last-prompt`` entry names, and writes that entry only now and then.
@@ -301,18 +303,18 @@ class Transcript(SessionStore):
         last_uuids = [entry["uuid"] for entry in self.files[""] if "uuid" in entry][-1:]
         return [{"type": "last-prompt", "leafUuid": uuid, "sessionId": self.session} for uuid in last_uuids]
 
-    async def _home(self) -> list[Any]:
+    async def _read_home(self) -> list[Any]:
         """Return the main file's entries from the user's store, or else from the local file. The list may be empty."""
         if not self.session.replace("-", "").isalnum():  # This is no id: Claude also accepts a title or a path.
             return []
-        stored = None if self._store is None else await self._store.load(self._key())
-        return list(stored) if stored else await asyncio.to_thread(self._read)
+        stored = None if self._user_store is None else await self._user_store.load(self._key())
+        return list(stored) if stored else await asyncio.to_thread(self._read_local_file)
 
     def _key(self, key: Any = None) -> Any:
         """Return a key for the user's store: the SDK's `key`, or that of the main file, in the original project."""
         return {"session_id": self.session, **(key or {}), "project_key": self._project}
 
-    def _list(self) -> list[Any]:
+    def _list_local_sessions(self) -> list[Any]:
         """List the project's local sessions, in the form of `SessionStore.list_sessions`."""
         files = (self._folder / self._project).glob("*.jsonl")
         return [{"session_id": path.stem, "mtime": path.stat().st_mtime} for path in files]
@@ -322,7 +324,7 @@ class Transcript(SessionStore):
         path = self._folder / self._project / f"{self.session}.jsonl"
         return path if path.exists() else next(self._folder.glob(f"*/{path.name}"), path)
 
-    def _read(self) -> list[Any]:
+    def _read_local_file(self) -> list[Any]:
         entries = []
         with suppress(FileNotFoundError), self._path().open("rb") as file:
             for line in file:
@@ -330,7 +332,7 @@ class Transcript(SessionStore):
                     entries.append(json.loads(line))
         return entries
 
-    def _replace(self, entries: list[Any], keeps_old: bool) -> None:
+    def _replace_local_file(self, entries: list[Any], keeps_old: bool) -> None:
         """Replace the local file atomically. With `keeps_old`, the previous file is kept with the suffix ``.old``."""
         path = self._path()
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -348,23 +350,23 @@ class Transcript(SessionStore):
             self.calls, self.added, self._unstored = [], {}, {}
         # A closed transcript still accepts the entry in which Claude keeps the session's cost.
         accepted = [self._corrected(entry) for entry in entries if not self.is_closed or entry["type"] == "cost-state"]
-        if entries is not self._batch:  # the SDK repeats a batch if the user's store fails
-            self._batch = entries
+        if entries is not self._last_batch:  # the SDK repeats a batch if the user's store fails
+            self._last_batch = entries
             self._add(key.get("subpath") or "", accepted)
-        if self._store is not None and accepted:
-            await self._store.append(self._key(key), accepted)
+        if self._user_store is not None and accepted:
+            await self._user_store.append(self._key(key), accepted)
 
     async def load(self, key: Any) -> list[Any] | None:
         """Return the entries from which the SDK resumes a file, or None to let Claude use its local file."""
         name = key.get("subpath") or ""
         if self.is_copy and self.files.get(name):
-            return self.files[name] + ([] if name else self._end())
-        return None if self._store is None else await self._store.load(self._key(key))
+            return self.files[name] + ([] if name else self._resume_marker())
+        return None if self._user_store is None else await self._user_store.load(self._key(key))
 
     async def list_subkeys(self, key: Any) -> list[str]:
         """Return the names of the subagents' files, for the SDK to `load`."""
         names = set(self.files) - {""}
-        if self._store is not None and hasattr(self._store, "list_subkeys"):
+        if self._user_store is not None and hasattr(self._user_store, "list_subkeys"):
             with suppress(NotImplementedError):
-                names.update(await self._store.list_subkeys(self._key(key)))
+                names.update(await self._user_store.list_subkeys(self._key(key)))
         return sorted(names)

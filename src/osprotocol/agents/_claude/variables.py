@@ -2,8 +2,8 @@
 
 A step's changes to shared objects are normally stored only with its result. But when a Claude step is executed again
 after a crash, it skips the tool calls that had finished, so their changes would be lost. `calls.py` therefore calls
-`Changes.store` before it commits a call, and the step's next try applies the stored changes first. `closures.py` finds
-the variables.
+`VariableChanges.store` before it commits a call, and the step's next try applies the stored changes first.
+`closures.py` finds the variables.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from typing import Any
 
 from osprotocol._runtime.adapters import digest_of_data
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._claude.closures import ClosedOver
+from osprotocol.agents._claude.closures import ClosureVariables
 from osprotocol.agents._hosted import this_run, warn
 from osprotocol.errors import WorkflowDefinitionError
 
 
-class _Running(list["Changes"]):
-    """The `Changes` of all Claude steps that are running in this pass.
+class _RunningSteps(list["VariableChanges"]):
+    """The `VariableChanges` of all Claude steps that are running in this pass.
 
     These steps may share variables, so they all store their changes at the same moments.
     """
 
 
-class Changes:
+class VariableChanges:
     """The changes that one step has made so far, stored as a numbered series of records.
 
     Each record has ``changes``, a list of [variable name, digest before, digest after, change], and ``overlap``. A
@@ -38,38 +38,44 @@ class Changes:
 
     Attributes:
         _roots: the watched objects, by name.
-        _count: the number of records so far.
+        _record_count: the number of records so far.
         _has_overlap: whether another Claude step has run at the same time. Its records may then have the same changes.
         _digests: a digest of each object as of its last stored change.
-        _states: the change tracker of each object.
+        _trackers: the change tracker of each object.
     """
 
-    def __init__(self, variables: ClosedOver, step: object) -> None:
+    def __init__(self, variables: ClosureVariables, step: object) -> None:
         run = this_run()
-        self._variables, self._step, self._running = variables, step, run.local(_Running)
-        self._roots, self._count, self._has_overlap = variables.shared or {}, 0, False
+        self._variables, self._step, self._running = variables, step, run.local(_RunningSteps)
+        self._roots, self._record_count, self._has_overlap = variables.shared or {}, 0, False
         self._digests: dict[str, str] = {}
-        self._states = {name: run.track_changes(name, root, reports_losses=False) for name, root in self._roots.items()}
+        self._trackers = {
+            name: run.track_changes(name, root, reports_losses=False) for name, root in self._roots.items()
+        }
 
-    def _record(self) -> CallRecord:
+    def _next_record(self) -> CallRecord:
         """Return the next record of the series. Its fields are empty unless an earlier try has stored it."""
-        return CallRecord.in_step(self._step, self._count, "variables", None)
+        return CallRecord.in_step(self._step, self._record_count, "variables", None)
 
     def _digest(self, name: str) -> str:
         return digest_of_data(self._roots[name])
 
     @asynccontextmanager
-    async def kept(self) -> AsyncIterator[None]:
+    async def recording(self) -> AsyncIterator[None]:
         """Wrap one try of the step: apply the changes of earlier tries first, and store the new ones at the end."""
         stored: list[Any] = []
-        while fields := self._record().fields:
-            stored, self._count, self._has_overlap = stored + fields["changes"], self._count + 1, fields["overlap"]
+        while fields := self._next_record().fields:
+            stored, self._record_count, self._has_overlap = (
+                stored + fields["changes"],
+                self._record_count + 1,
+                fields["overlap"],
+            )
         with self._variables.restored():
             for name, before, _, changes in stored:
                 # A concurrent step may already have applied the same change. So after an overlap, apply a change only
                 # to the state that it was made in.
                 if not self._has_overlap or self._digest(name) == before:
-                    self._states[name].apply(changes, has_displaced_steps=False)
+                    self._trackers[name].apply(changes, has_displaced_steps=False)
         # Warn if an object has not ended up in its last stored state.
         for name, after in {name: after for name, _, after, _ in stored if self._has_overlap}.items():
             if self._digest(name) != after:
@@ -90,8 +96,8 @@ class Changes:
     async def _store(self) -> None:
         """Add a record with this step's changes since the previous record, if there is anything new."""
         new_changes = []
-        self._variables.read()
-        for name, tracker in self._states.items():
+        self._variables.refresh()
+        for name, tracker in self._trackers.items():
             with suppress(WorkflowDefinitionError):
                 # The empty string is the tracker's id for the only call that it watches, and ``claude`` is the step's
                 # name.
@@ -100,10 +106,10 @@ class Changes:
                     new_changes += [[name, before, self._digests[name], changes]] if changes else []
             # Take a new snapshot, with which the next `record` compares.
             await tracker.watch("", _nothing)
-        has_overlap = self._has_overlap or (bool(self._states) and len(self._running) > 1)
+        has_overlap = self._has_overlap or (bool(self._trackers) and len(self._running) > 1)
         if new_changes or has_overlap != self._has_overlap:
-            self._record().update(changes=new_changes, overlap=has_overlap)
-            self._count, self._has_overlap = self._count + 1, has_overlap
+            self._next_record().update(changes=new_changes, overlap=has_overlap)
+            self._record_count, self._has_overlap = self._record_count + 1, has_overlap
 
 
 async def _nothing() -> None:

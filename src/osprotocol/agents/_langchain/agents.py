@@ -3,7 +3,7 @@
 `Durable` is the innermost middleware, so it sees neither the tool calls that other middleware blocks nor the messages
 that it changes. Both matter: a replay must block the same calls, and the run's stream must show the conversation as
 middleware has left it. `graphs.py` therefore runs each call on a copy of the agent from `with_turn`, whose nodes and
-tool calls go through a `Turn`.
+tool calls go through a `AgentTurn`.
 
 An agent from ``create_agent`` is a graph with the nodes ``model`` and ``tools``, and a node for each hook of a
 middleware, such as ``NAME.after_model``. Here, the *transcript* is what the run's stream shows of the conversation
@@ -28,26 +28,26 @@ from langgraph.errors import GraphBubbleUp
 from langgraph.prebuilt import ToolNode
 from langgraph.pregel import Pregel
 
-from osprotocol.agents._calls import CallRecord, Response
+from osprotocol.agents._calls import CallRecord, ResponseCalls
 from osprotocol.agents._hosted import is_hosted, setting, step_name, warn
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._langchain.guards import ToolGuards, refusal, tool_guards
+from osprotocol.agents._langchain.guards import ToolGuards, rejection_message, tool_guards
 from osprotocol.agents._langchain.warnings import watch_embeddings
-from osprotocol.agents._langgraph.answers import matching_nodes, unmatched
-from osprotocol.agents._langgraph.keys import model_call
-from osprotocol.agents._langgraph.scratch import Scratch
-from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, call_of, messages_in, node_sender, sender
+from osprotocol.agents._langgraph.answers import matching_nodes, without_matching
+from osprotocol.agents._langgraph.keys import current_requested_call
+from osprotocol.agents._langgraph.scratch import ScratchSaver
+from osprotocol.agents._langgraph.sending import GraphTranscript, NodeSender, call_of, messages_in, node_sender, sender
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.stopping import note_result
-from osprotocol.agents._langgraph.values import GraphValues
+from osprotocol.agents._langgraph.values import GraphCodec
 from osprotocol.agents._streaming import Stream
 from osprotocol.errors import InvalidValueError
 
-_TURN = "_osprotocol_turn"
-"""The attribute in which the copy of an agent keeps its `Turn`."""
+_TURN_ATTRIBUTE = "_osprotocol_turn"
+"""The attribute in which the copy of an agent keeps its `AgentTurn`."""
 
 
-class Turn:
+class AgentTurn:
     """The state that the nodes of one call of an agent share.
 
     Args:
@@ -58,28 +58,29 @@ class Turn:
         durable: the agent's `Durable`; None until that has been called, or if the agent has none.
         transcript: what the stream shows of this call.
         _is_in_node: whether the agent runs inside the step of a node of `run_graph`, and shares that node's transcript.
-        _unsettled: the updates of the transcript that are postponed until it is known whether the agent streams.
+        _postponed_updates: the updates of the transcript that are postponed until it is known whether the agent
+            streams.
         _calls: the records of the tool calls in the model's latest response.
         _has_asked: whether a node was interrupted since that response, to ask people.
     """
 
     def __init__(self, content: Any, *, is_resumed: bool) -> None:
         outer = sender.get()
-        self._is_in_node = outer is not None and outer.is_step and model_call.get() is None
+        self._is_in_node = outer is not None and outer.is_step and current_requested_call.get() is None
         self.transcript = outer.transcript if outer is not None and self._is_in_node else GraphTranscript()
-        self._unsettled: list[Callable[[], None]] = []
+        self._postponed_updates: list[Callable[[], None]] = []
         self.durable: Any = None
         self.is_resumed, self._is_interrupted = is_resumed, False
-        self._content, self._calls, self._has_asked = content, Response(), False
+        self._content, self._calls, self._has_asked = content, ResponseCalls(), False
 
-    def join(self, durable: Any, stream: Stream) -> None:
+    def register_durable(self, durable: Any, stream: Stream) -> None:
         """Register the agent's `Durable` and its option `stream`, and apply the postponed updates if it streams.
 
         `Durable` calls this whenever it runs. In a resumed call, other nodes may run before that.
         """
         self.durable, self.transcript.stream = durable, self.transcript.stream or stream
-        while stream and self._unsettled:
-            self._unsettled.pop(0)()
+        while stream and self._postponed_updates:
+            self._postponed_updates.pop(0)()
 
     @contextmanager
     def ending(self) -> Iterator[None]:
@@ -100,7 +101,7 @@ class Turn:
         """Run a node by awaiting `invoke`, update the transcript and the call records, and return the node's update."""
         transcript, metadata = self.transcript, config["metadata"]
         # A sender scans the state for its messages, so pass the state only if the agent may stream.
-        this_sender = Sender(
+        this_sender = NodeSender(
             transcript,
             state if transcript.stream or self.durable is None or name == "model" else None,
             is_step=self._is_in_node,
@@ -127,11 +128,11 @@ class Turn:
         if transcript.stream or (self.durable is None and name.endswith(".after_model")):
             # The key names the parts of a message that no step has streamed, such as one that middleware has written.
             key = digest_of([self._content, metadata["langgraph_step"], [*messages_in(update)][-1:]])
-            self._unsettled.append(partial(this_sender.settle, update, (step_name(name), key)))
-            self.join(self.durable, transcript.stream)
+            self._postponed_updates.append(partial(this_sender.settle, update, (step_name(name), key)))
+            self.register_durable(self.durable, transcript.stream)
         if name == "model" and self.durable is not None:
             for response in [message for message in messages_in(update) if isinstance(message, AIMessage)][-1:]:
-                self._calls, self._has_asked = Response(response.id, map(call_of, response.tool_calls)), False
+                self._calls, self._has_asked = ResponseCalls(response.id, map(call_of, response.tool_calls)), False
         elif name.endswith(".before_agent") and isinstance(update, dict) and is_hosted():
             self._check_unchanged(name, {key: value for key, value in update.items() if key != "messages"}, config)
         return update
@@ -142,7 +143,7 @@ class Turn:
         The data may be secret, so only its digest is stored. Data that cannot be serialized is not checked.
         """
         with suppress(InvalidValueError):
-            digest = digest_of(GraphValues().dump(loaded))
+            digest = digest_of(GraphCodec().dump(loaded))
             record = CallRecord.in_code(self._content, config["configurable"].get("thread_id"), name, None)
             if loaded and not record.fields:
                 record.update_after_replay(digest=digest)
@@ -163,17 +164,19 @@ class Turn:
         # Record which calls middleware has removed from the response. After an interrupt, people have decided that, and
         # the journal already has their answer.
         if not self._has_asked:
-            self._calls.block_all_but(map(call_of, _pending(request.state["messages"])))
+            self._calls.block_all_but(map(call_of, _pending_calls(request.state["messages"])))
         # Middleware removed this call in an earlier pass, so it must not run in this one either.
         if record.fields.keys() == {"blocked"}:
-            return refusal(request, record.fields["blocked"])
+            return rejection_message(request, record.fields["blocked"])
         guards = ToolGuards(record, request, execute, self.durable)
         try:
-            result = await self._calls.parallel.run(partial(guards.pass_through, middleware), record, guards.jumps)
+            result = await self._calls.parallel.run(
+                partial(guards.pass_through, middleware), record, guards.control_flow_errors
+            )
         except asyncio.CancelledError:
             # Keep any result so far for the saved conversation, but stream it only if middleware has accepted it.
-            result = note_result(request.runtime.config, guards.latest)
-            self.transcript.note_finished(result if guards.has_ended else None)
+            result = note_result(request.runtime.config, guards.latest_result)
+            self.transcript.note_finished(result if guards.has_recorded_answer else None)
             raise
         except GraphBubbleUp:
             self._calls.put_back(call, record)
@@ -182,7 +185,7 @@ class Turn:
         return note_result(request.runtime.config, result)
 
 
-def _pending(messages: list[Any]) -> list[Any]:
+def _pending_calls(messages: list[Any]) -> list[Any]:
     """Return the tool calls of the model's last response that have no result yet."""
     answered_ids = set()
     for message in reversed(messages):
@@ -193,14 +196,14 @@ def _pending(messages: list[Any]) -> list[Any]:
     return []
 
 
-current_turn: ContextVar[Turn | None] = ContextVar("osprotocol_langchain_turn", default=None)
+current_turn: ContextVar[AgentTurn | None] = ContextVar("osprotocol_langchain_turn", default=None)
 """The turn whose node is executing, or None."""
 
 
 class _Node(Runnable[Any, Any]):
-    """Runs a node through `Turn.run_node` when it is awaited. Callbacks and traces do not see this wrapper."""
+    """Runs a node through `AgentTurn.run_node` when it is awaited. Callbacks and traces do not see this wrapper."""
 
-    def __init__(self, turn: Turn, name: str, node: Runnable[Any, Any]) -> None:
+    def __init__(self, turn: AgentTurn, name: str, node: Runnable[Any, Any]) -> None:
         self._turn, self._name, self._node = turn, name, node
 
     def invoke(self, input: Any, config: Any = None, **kwargs: Any) -> Any:
@@ -211,27 +214,29 @@ class _Node(Runnable[Any, Any]):
         return await self._turn.run_node(self._name, invoke, input, config)
 
 
-def turn_of(graph: Pregel) -> Turn | None:
+def turn_of(graph: Pregel) -> AgentTurn | None:
     """Return the turn of a graph that `with_turn` has made, or None for any other graph."""
-    return vars(graph).get(_TURN)
+    return vars(graph).get(_TURN_ATTRIBUTE)
 
 
 def with_turn(graph: Pregel, content: Any) -> Pregel:
-    """Return a copy of an agent whose nodes and tool calls go through a new `Turn`.
+    """Return a copy of an agent whose nodes and tool calls go through a new `AgentTurn`.
 
     A graph is returned unchanged unless it looks like an agent with middleware around its tool calls. `content` is a
     summary of the call's input.
     """
-    tools = unmatched(graph.nodes["tools"].bound) if graph.nodes.keys() >= {"model", "tools"} else None
+    tools = without_matching(graph.nodes["tools"].bound) if graph.nodes.keys() >= {"model", "tools"} else None
     if not isinstance(tools, ToolNode):
         return graph
     if _middleware_of(tools) is None:
         return graph
-    # A graph has a `Scratch` if the user gave it no checkpointer. `graphs.py` then resumes it after an interrupt.
-    copied, turn = copy.copy(graph), Turn(content, is_resumed=isinstance(graph.checkpointer, Scratch))
-    wrapped_tools = _through(turn, tools)
+    # A graph has a `ScratchSaver` if the user gave it no checkpointer. `graphs.py` then resumes it after an interrupt.
+    copied, turn = copy.copy(graph), AgentTurn(content, is_resumed=isinstance(graph.checkpointer, ScratchSaver))
+    wrapped_tools = _wrap_tool_node(turn, tools)
     copied.nodes = {
-        name: node.copy({"bound": _Node(turn, name, wrapped_tools if name == "tools" else unmatched(node.bound))})
+        name: node.copy(
+            {"bound": _Node(turn, name, wrapped_tools if name == "tools" else without_matching(node.bound))}
+        )
         if name != START
         else node
         for name, node in graph.nodes.items()
@@ -239,7 +244,7 @@ def with_turn(graph: Pregel, content: Any) -> Pregel:
     # `unmatched` has removed the wrappers that match answers to interrupts, so put them back on the outside.
     if graph.nodes["tools"].bound is not tools:
         copied.nodes = matching_nodes(copied)
-    vars(copied)[_TURN] = turn
+    vars(copied)[_TURN_ATTRIBUTE] = turn
     watch_embeddings()
     return copied
 
@@ -249,13 +254,13 @@ def with_guards(durable: Any, tools: ToolNode) -> ToolNode:
 
     The agent's other nodes are steps there, and need no wrapper. See `_langgraph/handover.py`.
     """
-    turn = Turn(None, is_resumed=True)
-    turn.join(durable, stream=False)
-    return _through(turn, tools)
+    turn = AgentTurn(None, is_resumed=True)
+    turn.register_durable(durable, stream=False)
+    return _wrap_tool_node(turn, tools)
 
 
-def _through(turn: Turn, tools: ToolNode) -> ToolNode:
-    """Return a copy of a tool node whose calls go through `Turn.call_tool`."""
+def _wrap_tool_node(turn: AgentTurn, tools: ToolNode) -> ToolNode:
+    """Return a copy of a tool node whose calls go through `AgentTurn.call_tool`."""
     copied = copy.copy(tools)
     copied._awrap_tool_call = partial(turn.call_tool, _middleware_of(tools))
     # `afunc` is a method that is still bound to the original node, so bind it to the copy.

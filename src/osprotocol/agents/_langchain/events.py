@@ -2,8 +2,8 @@
 
 Workflow code can read an agent through ``astream`` or ``astream_events``, which LangChain feeds from callbacks such as
 ``on_llm_new_token``. A replayed step does not call its model or tool, so the code would see other events than in the
-first pass. `model.py` and `tools.py` therefore execute a step inside `Events.recording`, store `Events.stored` with its
-outcome, and call `Events.replay` if it was replayed.
+first pass. `model.py` and `tools.py` therefore execute a step inside `EventRecorder.recording`, store
+`EventRecorder.stored` with its outcome, and call `EventRecorder.replay` if it was replayed.
 
 A *listener* is a callback handler that collects data for the workflow's code: a stream, or a counter of tokens. In this
 file, a *run* is LangChain's term for one call of a model or a tool, and not a workflow run.
@@ -26,13 +26,13 @@ from langgraph.constants import TAG_NOSTREAM
 
 from osprotocol.agents._hosted import running_step, setting
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._langgraph.values import GraphValues
+from osprotocol.agents._langgraph.values import GraphCodec
 from osprotocol.errors import InvalidValueError
 
-_VALUES = GraphValues()
+_VALUES = GraphCodec()
 
 
-class Events(BaseCallbackHandler):
+class EventRecorder(BaseCallbackHandler):
     """A callback handler that records the events of one step.
 
     Args:
@@ -82,11 +82,11 @@ class Events(BaseCallbackHandler):
 
     def on_chat_model_start(self, serialized: Any, messages: Any, *, run_id: UUID, **kwargs: Any) -> None:
         name = kwargs.get("name") or (serialized or {}).get("name")
-        self._start("model", run_id, name, None if self._messages else messages, kwargs)
+        self._record_start("model", run_id, name, None if self._messages else messages, kwargs)
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
         tool_input = {"inputs": kwargs.get("inputs"), "tool_call_id": kwargs.get("tool_call_id")}
-        self._start(
+        self._record_start(
             "tool", run_id, kwargs.get("name") or serialized["name"], {**tool_input, "input_str": input_str}, kwargs
         )
 
@@ -115,7 +115,7 @@ class Events(BaseCallbackHandler):
     def on_custom_event(self, name: str, data: Any, *, run_id: UUID, **kwargs: Any) -> None:
         self._add("custom", run_id, {"name": name, "data": data})
 
-    def _start(self, kind: str, run_id: UUID, name: str | None, run_input: Any, kwargs: dict[str, Any]) -> None:
+    def _record_start(self, kind: str, run_id: UUID, name: str | None, run_input: Any, kwargs: dict[str, Any]) -> None:
         """Number a new run, and record its start. Only metadata that a replay would not inherit is stored."""
         self._number_by_run[run_id] = len(self.stored)
         inherited = self._manager.metadata
@@ -137,15 +137,15 @@ class Events(BaseCallbackHandler):
         for event in self.stored if self.has_listeners else ():
             kind, number, data = event["kind"], event["run"], _VALUES.load(event["data"])
             if kind in ("model", "tool"):
-                run_by_number[number] = await self._begin(kind, data, run_by_number.get(data["parent"]))
+                run_by_number[number] = await self._replay_start(kind, data, run_by_number.get(data["parent"]))
             elif kind == "custom":
                 await self._manager.on_custom_event(**data, run_id=getattr(run_by_number.get(number), "run_id", None))
             elif kind == "delta" and emit_delta is not None:
                 emit_delta(data)
             elif number in run_by_number:
-                await _tell(run_by_number[number], kind, data)
+                await _emit_event(run_by_number[number], kind, data)
 
-    async def _begin(self, kind: str, start: dict[str, Any], parent: Any) -> Any:
+    async def _replay_start(self, kind: str, start: dict[str, Any], parent: Any) -> Any:
         """Emit the start of a model or tool run, and return LangChain's manager for that run's further events."""
         manager, name = self._manager.copy(), start["name"]
         if parent is not None:
@@ -158,7 +158,7 @@ class Events(BaseCallbackHandler):
         return (await manager.on_chat_model_start({"name": name}, messages[:1], name=name))[0]
 
 
-async def _tell(run: Any, kind: str, data: Any) -> None:
+async def _emit_event(run: Any, kind: str, data: Any) -> None:
     """Emit a stored event, other than a start, through the manager of its run."""
     match kind:
         case "chunk":
@@ -201,7 +201,7 @@ require_internal(hasattr(LogStreamCallbackHandler, "tap_output_aiter"), "langcha
 
 
 def dump_result(result: LLMResult) -> dict[str, Any]:
-    """Return a model's result as a dict that `GraphValues` can store."""
+    """Return a model's result as a dict that `GraphCodec` can store."""
     return {
         "messages": [[generation.message for generation in generations] for generations in result.generations],
         "generation_info": [
@@ -221,5 +221,5 @@ def load_result(data: dict[str, Any]) -> LLMResult:
 
 
 # LangChain adds the handler in a registered variable to every call that begins while the variable is set.
-_recorder: ContextVar[Events | None] = ContextVar("osprotocol_langchain_recorder", default=None)
+_recorder: ContextVar[EventRecorder | None] = ContextVar("osprotocol_langchain_recorder", default=None)
 register_configure_hook(_recorder, inheritable=False)

@@ -4,9 +4,9 @@ LangGraph reads the *thread*, which is the conversation saved in the checkpointe
 middleware runs. A replay would thus see a changed thread and add the input again. There is no hook at that point, so
 `install` patches the public methods of `Pregel`, the base class of all graphs. Outside runs, they work as before.
 
-In hosted code, each call runs on a copy of the user's graph (`_GraphCall`). The copy's checkpointer is a `Thread`,
-which reads and writes the user's checkpointer in steps. If the user has none, it is a `Scratch`, which lives in memory,
-so that the run can ask people about an interrupt and then resume the graph.
+In hosted code, each call runs on a copy of the user's graph (`_GraphCall`). The copy's checkpointer is a `ThreadSaver`,
+which reads and writes the user's checkpointer in steps. If the user has none, it is a `ScratchSaver`, which lives in
+memory, so that the run can ask people about an interrupt and then resume the graph.
 """
 
 from __future__ import annotations
@@ -31,26 +31,31 @@ from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langchain.agents import turn_of, with_turn
 from osprotocol.agents._langchain.model import content_of
 from osprotocol.agents._langgraph.answers import matching_nodes
-from osprotocol.agents._langgraph.interrupts import answers_to
-from osprotocol.agents._langgraph.scratch import Scratch
+from osprotocol.agents._langgraph.interrupts import ask_for_answers
+from osprotocol.agents._langgraph.scratch import ScratchSaver
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.stopping import save_stopped
 from osprotocol.agents._langgraph.store import StepStore
-from osprotocol.agents._langgraph.threads import OwnSaver, Thread
+from osprotocol.agents._langgraph.threads import TemporarySaver, ThreadSaver
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, running
 
-FROM_GRAPH = "osprotocol_from_graph"
+FROM_GRAPH_ATTRIBUTE = "osprotocol_from_graph"
 """An attribute of a `GraphInterrupt` that is true if a graph inside a step has raised it. `tools.py` reads it."""
 
 
 @cache
 def install() -> None:
     """Patch the methods of `Pregel`. Further calls do nothing."""
-    wrappers = {"ainvoke": _invoking, "astream": _streaming, "abulk_update_state": _updating, "update_state": _blocking}
-    wrappers |= {"aget_state": _reading, "aget_state_history": _listing}
-    for name, wrap in (wrappers | {"get_state": _blocking, "get_state_history": _blocking}).items():
+    wrappers = {
+        "ainvoke": _wrap_ainvoke,
+        "astream": _wrap_astream,
+        "abulk_update_state": _wrap_abulk_update_state,
+        "update_state": _wrap_sync_method,
+    }
+    wrappers |= {"aget_state": _wrap_aget_state, "aget_state_history": _wrap_aget_state_history}
+    for name, wrap in (wrappers | {"get_state": _wrap_sync_method, "get_state_history": _wrap_sync_method}).items():
         require_internal(hasattr(Pregel, name), "langgraph", f"Pregel.{name}")
         setattr(Pregel, name, wrap(getattr(Pregel, name)))
 
@@ -58,8 +63,8 @@ def install() -> None:
 class _GraphCall:
     """One call of a graph in hosted code.
 
-    To execute the graph, call `prepared`, then run `graph` with `options`, and then call `ended`. Repeat the last two
-    while `ended` returns an input.
+    To execute the graph, call `prepare_input`, then run `graph` with `options`, and then call `finish_or_resume`.
+    Repeat the last two while `finish_or_resume` returns an input.
 
     Attributes:
         graph: the copy on which the call runs.
@@ -73,19 +78,19 @@ class _GraphCall:
         self._config = config
         self._content = content_of_input(graph_input)
         self._rounds = 0
-        self._scratch = Scratch() if graph.checkpointer is None else None
-        self.thread: Thread | None = None
+        self._scratch = ScratchSaver() if graph.checkpointer is None else None
+        self.thread: ThreadSaver | None = None
         if isinstance(graph.checkpointer, BaseCheckpointSaver) and not is_old_journal():
-            self.thread = Thread(graph.checkpointer, deltas_of(graph), self._content)
+            self.thread = ThreadSaver(graph.checkpointer, delta_channels_of(graph), self._content)
         saver = self.thread or self._scratch or graph.checkpointer
         self.graph = graph.copy({"checkpointer": saver, "store": graph.store and StepStore(graph.store)})
         self.graph = with_turn(self.graph, self._content)
-        self.graph.__dict__[_IS_COPY] = True
+        self.graph.__dict__[_IS_COPY_ATTRIBUTE] = True
 
     def options(self, user_options: dict[str, Any]) -> dict[str, Any]:
         """Return the keyword arguments for running the copy: the user's options and the config.
 
-        With a `Scratch`, LangGraph is told to write a checkpoint only when the graph stops.
+        With a `ScratchSaver`, LangGraph is told to write a checkpoint only when the graph stops.
         """
         if self._scratch is None:
             return {**user_options, "config": self._config}
@@ -94,7 +99,7 @@ class _GraphCall:
         configurable = {"checkpoint_ns": "", **(config.get("configurable") or {})}
         return {**user_options, "config": {**config, "configurable": configurable}, "durability": "exit"}
 
-    async def prepared(self, graph_input: Any) -> Any:
+    async def prepare_input(self, graph_input: Any) -> Any:
         """Read the thread, and return the input for the copy.
 
         The input's messages get ids that are the same in every pass, because the thread will know them by those ids.
@@ -110,9 +115,9 @@ class _GraphCall:
         # A thread has stopped at interrupts, so each answer must be matched to its question.
         if self.thread.questions:
             self.graph.nodes = matching_nodes(self.graph)
-        return self.thread.resuming(graph_input)
+        return self.thread.with_saved_interrupt_ids(graph_input)
 
-    async def ended(self) -> Command[Any] | None:
+    async def finish_or_resume(self) -> Command[Any] | None:
         """Handle the graph's return. Return the input with which to resume it, or None if the call is over.
 
         Without a checkpointer of the user's, people are asked about any interrupts. With one, the thread is saved, and
@@ -122,7 +127,7 @@ class _GraphCall:
             self._rounds += 1
             if not is_old_journal():
                 self.graph.nodes = matching_nodes(self.graph)
-                return Command(resume=await answers_to(interrupts, self._rounds, self._content, ApprovalConfig()))
+                return Command(resume=await ask_for_answers(interrupts, self._rounds, self._content, ApprovalConfig()))
             warn("an agent stopped at an interrupt, and nobody is asked, since an earlier release began its call")
         await self.save()
         if self.thread is not None and self.thread.interrupts:
@@ -137,17 +142,21 @@ class _GraphCall:
         return None if self.thread is None else await self.thread.save(has_failed=has_failed)
 
 
-_IS_COPY = "_osprotocol_copy"
+_IS_COPY_ATTRIBUTE = "_osprotocol_copy"
 """The attribute that marks the copy in a `_GraphCall`, so that the patched methods do not copy it again."""
 
 
-def _applies(graph: Pregel, config: Any) -> bool:
+def _needs_copy(graph: Pregel, config: Any) -> bool:
     """Return whether a call of a graph needs a `_GraphCall`.
 
     It does if hosted code calls a user's graph that has not been prepared yet, and that does not inherit the
     checkpointer of an enclosing graph.
     """
-    if not is_hosted() or _IS_COPY in graph.__dict__ or isinstance(graph.checkpointer, OwnSaver | Thread):
+    if (
+        not is_hosted()
+        or _IS_COPY_ATTRIBUTE in graph.__dict__
+        or isinstance(graph.checkpointer, TemporarySaver | ThreadSaver)
+    ):
         return False
     configurable = _configurable_of(graph, config)
     # `ensure_config` returns the config of the enclosing node, if any. A graph with its own thread id is independent of
@@ -165,11 +174,11 @@ def _configurable_of(graph: Pregel, config: Any) -> dict[str, Any]:
     }
 
 
-def deltas_of(graph: Pregel) -> list[str]:
+def delta_channels_of(graph: Pregel) -> list[str]:
     """Return the names of a graph's delta channels, whose values LangGraph rebuilds from earlier writes.
 
     Raises:
-        WorkflowDefinitionError: the graph has a kind of channel that `Thread` cannot store.
+        WorkflowDefinitionError: the graph has a kind of channel that `ThreadSaver` cannot store.
     """
     for name, channel in graph.channels.items():
         if type(channel).__name__ == "TranscriptChannel":  # This class has no public interface.
@@ -192,19 +201,19 @@ def content_of_input(value: Any) -> Any:
     return value if isinstance(value, str | int | float) else None
 
 
-def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_ainvoke(invoke: Callable[..., Any]) -> Callable[..., Any]:
     """Return the replacement for `Pregel.ainvoke`."""
 
     @wraps(invoke)
     async def ainvoke(self: Pregel, input: Any, config: Any = None, **options: Any) -> Any:
-        if not _applies(self, config):
+        if not _needs_copy(self, config):
             try:
                 return await invoke(self, input, config, **options)
             except GraphInterrupt as stop:
-                setattr(stop, FROM_GRAPH, running_step() is not None)
+                setattr(stop, FROM_GRAPH_ATTRIBUTE, running_step() is not None)
                 raise
         call = _GraphCall(self, config, input)
-        next_input = await call.prepared(input)
+        next_input = await call.prepare_input(input)
         while True:
             try:
                 result = await invoke(call.graph, next_input, **call.options(options))
@@ -214,19 +223,19 @@ def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
             except Exception:
                 await call.save(has_failed=True)
                 raise
-            if (next_input := await call.ended()) is None:
+            if (next_input := await call.finish_or_resume()) is None:
                 return result
 
     return ainvoke
 
 
-def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
     """Return the replacement for `Pregel.astream`, which LangGraph's `ainvoke` calls too."""
 
     async def chunks(graph: Pregel, input: Any, config: Any, options: dict[str, Any]) -> AsyncIterator[Any]:
         """Stream a call on a copy of the graph, resume it after interrupts, and save its thread."""
         call = _GraphCall(graph, config, input)
-        next_input, thread = await call.prepared(input), call.thread
+        next_input, thread = await call.prepare_input(input), call.thread
         while True:
             try:
                 async with aclosing(in_turn(call.graph, next_input, **call.options(options))) as source:
@@ -254,7 +263,7 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
             except Exception:
                 await call.save(has_failed=True)
                 raise
-            if (next_input := await call.ended()) is None:
+            if (next_input := await call.finish_or_resume()) is None:
                 return
 
     async def in_turn(graph: Pregel, input: Any, config: Any, **options: Any) -> AsyncGenerator[Any]:
@@ -267,7 +276,7 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
 
     @wraps(stream)
     async def astream(self: Pregel, input: Any, config: Any = None, **options: Any) -> AsyncIterator[Any]:
-        if _applies(self, config):
+        if _needs_copy(self, config):
             source = chunks(self, input, config, options)
         else:
             source = (in_turn if is_hosted() or running_step() else stream)(self, input, config, **options)
@@ -278,7 +287,7 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
     return astream
 
 
-def _with_thread(graph: Pregel, config: Any) -> _GraphCall | None:
+def _call_for_thread_access(graph: Pregel, config: Any) -> _GraphCall | None:
     """Return a `_GraphCall` for a direct access to a graph's thread, or None if the graph is to be used as it is.
 
     An access from workflow code outside `ctx.host` causes a warning.
@@ -286,38 +295,38 @@ def _with_thread(graph: Pregel, config: Any) -> _GraphCall | None:
     has_thread = isinstance(graph.checkpointer, BaseCheckpointSaver)
     if has_thread and isinstance(running.get(), OwnCode) and not is_hosted():
         _warn_of_access()
-    return _GraphCall(graph, config) if has_thread and _applies(graph, config) else None
+    return _GraphCall(graph, config) if has_thread and _needs_copy(graph, config) else None
 
 
-def _reading(read: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_aget_state(read: Callable[..., Any]) -> Callable[..., Any]:
     """Return the replacement for `Pregel.aget_state`."""
 
     @wraps(read)
     async def aget_state(self: Pregel, config: Any, **options: Any) -> Any:
-        call = _with_thread(self, config)
+        call = _call_for_thread_access(self, config)
         return await read(self if call is None else call.graph, config, **options)
 
     return aget_state
 
 
-def _listing(read: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_aget_state_history(read: Callable[..., Any]) -> Callable[..., Any]:
     """Return the replacement for `Pregel.aget_state_history`."""
 
     @wraps(read)
     async def aget_state_history(self: Pregel, config: Any, **options: Any) -> AsyncIterator[Any]:
-        call = _with_thread(self, config)
+        call = _call_for_thread_access(self, config)
         async for state in read(self if call is None else call.graph, config, **options):
             yield state
 
     return aget_state_history
 
 
-def _updating(update: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_abulk_update_state(update: Callable[..., Any]) -> Callable[..., Any]:
     """Return the replacement for `Pregel.abulk_update_state`, which `aupdate_state` calls too."""
 
     @wraps(update)
     async def abulk_update_state(self: Pregel, config: Any, *args: Any, **options: Any) -> Any:
-        call = _with_thread(self, config)
+        call = _call_for_thread_access(self, config)
         saved = await update(self if call is None else call.graph, config, *args, **options)
         if call is None or (id := await call.save()) is None:
             return saved
@@ -327,12 +336,12 @@ def _updating(update: Callable[..., Any]) -> Callable[..., Any]:
     return abulk_update_state
 
 
-def _blocking(method: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_sync_method(method: Callable[..., Any]) -> Callable[..., Any]:
     """Return the replacement for a synchronous method, which cannot make steps, and so only warns in workflow code."""
 
     @wraps(method)
     def warning(self: Pregel, *args: Any, **options: Any) -> Any:
-        if isinstance(running.get(), OwnCode) and not isinstance(self.checkpointer, OwnSaver):
+        if isinstance(running.get(), OwnCode) and not isinstance(self.checkpointer, TemporarySaver):
             _warn_of_access()
         return method(self, *args, **options)
 

@@ -26,12 +26,12 @@ from osprotocol.agents._guards import Guards, objection, warn_of_objection
 from osprotocol.agents._hosted import running_step, setting, this_run
 from osprotocol.agents._langgraph.sending import messages_in
 from osprotocol.agents._langgraph.state import digest_of
-from osprotocol.agents._langgraph.values import GraphValues
+from osprotocol.agents._langgraph.values import GraphCodec
 from osprotocol.agents.policy import Allow, rule_for
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import OwnCode, running
 
-_VALUES = GraphValues()
+_VALUES = GraphCodec()
 
 
 class ToolGuards(Guards):
@@ -44,7 +44,7 @@ class ToolGuards(Guards):
         durable: the agent's `Durable`, or None if it has not been called yet. It sets the attribute when it is.
     """
 
-    jumps = (GraphBubbleUp,)
+    control_flow_errors = (GraphBubbleUp,)
 
     def __init__(self, record: CallRecord, request: Any, execute: Callable[..., Any], durable: Any) -> None:
         super().__init__(record, request.tool_call["name"])
@@ -58,7 +58,7 @@ class ToolGuards(Guards):
 
     async def pass_through(self, middleware: Callable[..., Any]) -> Any:
         """Run the call through the chain of middleware, and return the result that the model is to get."""
-        with setting(tool_guards, self), setting(allowed, None), setting(_bypass, _Bypass(self)):
+        with setting(tool_guards, self), setting(allowed_call, None), setting(_bypass, _BypassDetector(self)):
             return await self.run(lambda: middleware(self._request, self.execute))
 
     async def execute(self, request: Any) -> Any:
@@ -67,11 +67,11 @@ class ToolGuards(Guards):
         If inner middleware has switched to another tool, or has changed the arguments of a call that people have not
         approved, the policy must allow the new call outright.
         """
-        call, checked = request.tool_call, allowed.get()
+        call, checked = request.tool_call, allowed_call.get()
         # The guards block the call on replay, but its step had already begun and is being executed again.
         if (reason := objection.get()) is not None and running_step():
             warn_of_objection(self.tool)
-            return refusal(request, reason)
+            return rejection_message(request, reason)
         if request.tool is not None and checked is not None:
             unchecked_names = {call["name"], request.tool.name} - checked.names
             for name in unchecked_names or (
@@ -86,7 +86,7 @@ class ToolGuards(Guards):
             error = WorkflowDefinitionError(tool, f"would run without the decision that the policy requires; {advice}")
             this_run().fail(error)  # A plain raise would not do, because middleware may turn it into a message.
 
-    def stops(self, execution: Callable[[], Sequence[PastOperation]]) -> bool:
+    def blocks_try(self, execution: Callable[[], Sequence[PastOperation]]) -> bool:
         """Return whether a try must not begin, because the guards have blocked it in this replay or an earlier one.
 
         If so, the reason is in the record's field ``blocked``. `execution` returns the journal's records of the try. A
@@ -104,12 +104,12 @@ class ToolGuards(Guards):
         `objection` is set meanwhile, so that the tool is not executed. A try whose request middleware had changed
         cannot be rebuilt, and is left out.
         """
-        if self.durable is not None and label == label_of(self._request):
+        if self.durable is not None and label == try_label(self._request):
             with setting(objection, next((str(message.text) for message in messages_in(answer)), BLOCKED)):
                 await self.durable.awrap_tool_call(self._request, self.execute)
 
 
-class Allowed(NamedTuple):
+class AllowedCall(NamedTuple):
     """A tool call in the form in which `Durable` has let it through.
 
     Attributes:
@@ -123,7 +123,7 @@ class Allowed(NamedTuple):
     is_approved: bool = False
 
 
-class _Bypass(BaseCallbackHandler):
+class _BypassDetector(BaseCallbackHandler):
     """A callback handler that checks the policy if outer middleware runs the tool itself, without `Durable`."""
 
     # LangChain ignores a handler's errors unless `raise_error` is set. `run_inline` keeps it in the caller's thread.
@@ -133,26 +133,30 @@ class _Bypass(BaseCallbackHandler):
         self._guards = guards
 
     def on_tool_start(self, serialized: Any, input_str: str, **kwargs: Any) -> None:
-        if allowed.get() is None and serialized["name"] == self._guards.tool and isinstance(running.get(), OwnCode):
+        if (
+            allowed_call.get() is None
+            and serialized["name"] == self._guards.tool
+            and isinstance(running.get(), OwnCode)
+        ):
             advice = "let the middleware pass it on, with handler(request.override(tool=...))"
             self._guards.require_allowed(serialized["name"], kwargs.get("inputs") or {}, advice)
 
 
 tool_guards: ContextVar[ToolGuards | None] = ContextVar("osprotocol_langchain_guards", default=None)
 """The guards of the current tool call, through which `Durable` makes its tries."""
-allowed: ContextVar[Allowed | None] = ContextVar("osprotocol_langchain_allowed", default=None)
+allowed_call: ContextVar[AllowedCall | None] = ContextVar("osprotocol_langchain_allowed", default=None)
 """The current call as `Durable` has let it through; None while the outer middleware runs."""
-_bypass: ContextVar[_Bypass | None] = ContextVar("osprotocol_langchain_bypass", default=None)
+_bypass: ContextVar[_BypassDetector | None] = ContextVar("osprotocol_langchain_bypass", default=None)
 # LangChain adds the handler in a registered variable to every call that begins while the variable is set.
 register_configure_hook(_bypass, inheritable=False)
 
 
-def label_of(request: Any) -> str:
+def try_label(request: Any) -> str:
     """Return a digest that identifies a try. The arguments are not stored, because middleware may add secrets."""
     return digest_of([request.tool_call["name"], request.tool_call["args"]])
 
 
-def refusal(request: Any, reason: str) -> ToolMessage:
+def rejection_message(request: Any, reason: str) -> ToolMessage:
     """Return the error message that the model gets for a call that was not executed."""
     call = request.tool_call
     return ToolMessage(reason, tool_call_id=call["id"], name=call["name"], status="error")

@@ -1,9 +1,9 @@
 """Implements `durable_model`, which makes the calls of a LangChain chat model steps.
 
-Other code inspects the class and the fields of a model, so a wrapper object would not do. `with_steps` instead copies
-the model into a generated subclass with the mixin `_InSteps`. In hosted code, the mixin's `agenerate` and `astream` run
-the original method as a step, through `_in_step`. Inside another step, they call it directly, and only report its cost
-and stream its text. `Durable` does this to its agent's model for each request.
+Other code inspects the class and the fields of a model, so a wrapper object would not do. `with_durable_models` instead
+copies the model into a generated subclass with the mixin `_DurableModelMixin`. In hosted code, the mixin's `agenerate`
+and `astream` run the original method as a step, through `_call_model_in_step`. Inside another step, they call it
+directly, and only report its cost and stream its text. `Durable` does this to its agent's model for each request.
 """
 
 from __future__ import annotations
@@ -33,18 +33,18 @@ from osprotocol.agents._hosted import (
     setting,
     workflow_context,
 )
-from osprotocol.agents._langchain.events import Events, dump_result, load_result
-from osprotocol.agents._langchain.warnings import STORED
-from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, node_sender, said_in, sender
-from osprotocol.agents._langgraph.stream_usage import AskingForUsage, asks_for_usage, needs_asking
+from osprotocol.agents._langchain.events import EventRecorder, dump_result, load_result
+from osprotocol.agents._langchain.warnings import STORED_RESPONSE_KEY
+from osprotocol.agents._langgraph.sending import GraphTranscript, NodeSender, node_sender, said_in, sender
+from osprotocol.agents._langgraph.stream_usage import AskingForUsage, asks_for_usage, omits_stream_usage
 from osprotocol.agents._langgraph.usage import metering
-from osprotocol.agents._langgraph.values import WithEffects
+from osprotocol.agents._langgraph.values import EffectsCodec
 from osprotocol.agents._limits import require_held_limit
 from osprotocol.agents._streaming import Stream
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
 Model = TypeVar("Model", bound=Runnable[Any, Any])
-_OPTIONS = "_osprotocol"
+_OPTIONS_KEY = "_osprotocol"
 """The key in a durable model's ``__dict__`` that holds its options, as the pair (`stream`, step settings)."""
 # How much `content_of` keeps at each end of a conversation, and at each end of a message.
 _END_MESSAGES, _END_CHARACTERS = 2, 2_000
@@ -69,43 +69,47 @@ def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[St
     Raises:
         InvalidOptionError: `model` is not a chat model.
     """
-    durable: Model = with_steps(model, stream, settings)
+    durable: Model = with_durable_models(model, stream, settings)
     if durable is model:
         advice = "to choose one for each call, use a wrap_model_call middleware before Durable"
         raise InvalidOptionError("model", f"must be a chat model, not {model!r:.60}; {advice}")
     return durable
 
 
-def with_steps(value: Any, stream: Stream, settings: StepSettings) -> Any:
+def with_durable_models(value: Any, stream: Stream, settings: StepSettings) -> Any:
     """Return a copy of a runnable in which all chat models are durable, or the same object if it has none.
 
     The search descends into the fields of runnables, and into dicts, lists and tuples. It thus finds the models behind
     ``bind_tools``, ``with_retry`` or ``with_fallbacks``.
     """
     if isinstance(value, BaseChatModel):
-        earlier_stream, earlier_settings = value.__dict__.get(_OPTIONS, (False, {}))
+        earlier_stream, earlier_settings = value.__dict__.get(_OPTIONS_KEY, (False, {}))
         model_class: Any = type(value)
         # Move the state of a copy into the subclass, without running the model's constructor and validators.
-        durable = object.__new__(model_class if isinstance(value, _InSteps) else _in_steps(model_class))
+        durable = object.__new__(
+            model_class if isinstance(value, _DurableModelMixin) else _durable_subclass(model_class)
+        )
         BaseChatModel.__setstate__(durable, BaseChatModel.__getstate__(value.model_copy()))
-        durable.__dict__[_OPTIONS] = (stream or earlier_stream, earlier_settings | settings)
+        durable.__dict__[_OPTIONS_KEY] = (stream or earlier_stream, earlier_settings | settings)
         return durable
     if isinstance(value, RunnableSerializable):
-        changed = _changed(dict(value).items(), stream, settings)
+        changed = _replaced_items(dict(value).items(), stream, settings)
         return value.model_copy(update=changed) if changed else value
-    if isinstance(value, dict) and (changed := _changed(value.items(), stream, settings)):
+    if isinstance(value, dict) and (changed := _replaced_items(value.items(), stream, settings)):
         return value | changed
-    if isinstance(value, list | tuple) and (changed := _changed(enumerate(value), stream, settings)):
+    if isinstance(value, list | tuple) and (changed := _replaced_items(enumerate(value), stream, settings)):
         return [changed.get(index, item) for index, item in enumerate(value)]
     return value
 
 
-def _changed(items: Iterable[tuple[Any, Any]], stream: Stream, settings: StepSettings) -> dict[Any, Any]:
-    """Apply `with_steps` to pairs of key and value, and return only the values that it has replaced, by key."""
-    return {key: durable for key, value in items if (durable := with_steps(value, stream, settings)) is not value}
+def _replaced_items(items: Iterable[tuple[Any, Any]], stream: Stream, settings: StepSettings) -> dict[Any, Any]:
+    """Apply `with_durable_models` to pairs of key and value, and return only the replaced values, by key."""
+    return {
+        key: durable for key, value in items if (durable := with_durable_models(value, stream, settings)) is not value
+    }
 
 
-class _InSteps:
+class _DurableModelMixin:
     """The mixin that makes a model's asynchronous calls steps. It precedes the model's own class in the bases.
 
     LangChain's ``ainvoke`` goes through `agenerate_prompt` to `agenerate`, and ``invoke`` reaches `generate`.
@@ -115,12 +119,12 @@ class _InSteps:
     __slots__ = ()
 
     def generate(self, *args: Any, **kwargs: Any) -> LLMResult:
-        refuse_sync("model.invoke")
+        reject_sync_call("model.invoke")
         with _observed(self):
             return super().generate(*args, **kwargs)  # type: ignore[misc]
 
     def stream(self, *args: Any, **kwargs: Any) -> Iterator[AIMessageChunk]:
-        refuse_sync("model.stream")
+        reject_sync_call("model.stream")
         return super().stream(*args, **kwargs)  # type: ignore[misc]
 
     async def agenerate_prompt(self, *args: Any, **kwargs: Any) -> LLMResult:
@@ -141,11 +145,11 @@ class _InSteps:
 
         # The prompt may differ on replay, for example by a date. So the step is identified by the tool calls whose
         # results the prompt delivers.
-        name, call = step_name_of(kwargs.get("metadata"), "model"), list(map(_answered, messages))
+        name, call = step_name_of(kwargs.get("metadata"), "model"), list(map(_answered_call_ids, messages))
         if workflow_context() is None or (is_old_journal() and not _is_prompted.get()):
             return await ask()
-        events = Events({**kwargs, "callbacks": callbacks}, messages)
-        stored = await _in_step(self, name, call, answer, messages, events)
+        events = EventRecorder({**kwargs, "callbacks": callbacks}, messages)
+        stored = await _call_model_in_step(self, name, call, answer, messages, events)
         if isinstance(stored, dict) and "generation_info" in stored:
             return load_result(stored)
         if not isinstance(stored, list):  # A person has supplied the result of an interrupted step.
@@ -180,10 +184,10 @@ class _InSteps:
                     yield chunk
             return
         full_config, messages = ensure_config(config), _messages_of(input)
-        name, call = step_name_of(full_config["metadata"], "model"), {"stream": _answered(messages)}
-        events = Events(full_config, [messages])
+        name, call = step_name_of(full_config["metadata"], "model"), {"stream": _answered_call_ids(messages)}
+        events = EventRecorder(full_config, [messages])
         # Yield the chunks only after the step has ended, because those of a failed try would be missing on replay.
-        stored = await _in_step(self, name, call, answer, [messages], events)
+        stored = await _call_model_in_step(self, name, call, answer, [messages], events)
         is_stored = isinstance(stored, dict) and "chunks" in stored  # Otherwise a person has supplied the result.
         for chunk in stored["chunks"] if is_stored else [AIMessageChunk(str(stored))]:
             yield chunk
@@ -196,7 +200,7 @@ class _InSteps:
         # turn them into events.
         async def played() -> Any:
             chunks = [chunk async for chunk in self.astream(input, config, **kwargs)]
-            quiet = {"callbacks": [], "metadata": {STORED: True}}
+            quiet = {"callbacks": [], "metadata": {STORED_RESPONSE_KEY: True}}
             return await _Player(chunks=chunks).astream_events(input, quiet, version=version)
 
         return played()
@@ -219,8 +223,8 @@ class _Player(BaseChatModel):
             yield ChatGenerationChunk(message=chunk)
 
 
-async def _in_step(
-    model: Any, name: str, call: Any, ask: Callable[[], Awaitable[Any]], messages: list[Any], events: Events
+async def _call_model_in_step(
+    model: Any, name: str, call: Any, ask: Callable[[], Awaitable[Any]], messages: list[Any], events: EventRecorder
 ) -> Any:
     """Execute or replay a model's call as a step, and return the step's result.
 
@@ -254,8 +258,8 @@ async def _in_step(
                 name,
                 call,
                 body,
-                codec=WithEffects(events=events.stored),
-                settings=model.__dict__[_OPTIONS][1],
+                codec=EffectsCodec(events=events.stored),
+                settings=model.__dict__[_OPTIONS_KEY][1],
                 raises=(Exception,),
                 content=content,
             )
@@ -268,16 +272,16 @@ async def _in_step(
         if agent_sender is not None and recorded is not None:
             draft = agent_sender.transcript.replayed(recorded, agent_sender.drafts)
             if isinstance(stored, dict) and "generation_info" in stored and not events.is_hidden:
-                draft.assume(said_in(load_result(stored).generations[0][0].message))
+                draft.set_content(said_in(load_result(stored).generations[0][0].message))
     return stored
 
 
-def _node_sender(model: Any) -> Sender | None:
+def _node_sender(model: Any) -> NodeSender | None:
     """Return the sender of the agent's node that is calling a model, and turn on streaming for its transcript.
 
     Return None if the model does not stream, or is not called by an agent's node.
     """
-    stream, node = model.__dict__[_OPTIONS][0], node_sender.get()
+    stream, node = model.__dict__[_OPTIONS_KEY][0], node_sender.get()
     if not stream or node is None:
         return None
     node.transcript.stream = node.transcript.stream or stream
@@ -294,9 +298,9 @@ def _observed(model: Any) -> Iterator[None]:
     if step is None:
         yield
         return
-    require_held_limit("model", model.__dict__[_OPTIONS][1].get("limit"))
-    stream, outer_sender = model.__dict__[_OPTIONS][0], sender.get()
-    model_sender = (_node_sender(model) or Sender(GraphTranscript(stream))) if stream else None
+    require_held_limit("model", model.__dict__[_OPTIONS_KEY][1].get("limit"))
+    stream, outer_sender = model.__dict__[_OPTIONS_KEY][0], sender.get()
+    model_sender = (_node_sender(model) or NodeSender(GraphTranscript(stream))) if stream else None
     # A node of `run_graph` that streams has a sender for all models in its step, which takes precedence.
     active_sender = outer_sender if outer_sender is not None and outer_sender.is_step else model_sender
     # Some providers report the tokens of a streamed response only on request; see `_langgraph/stream_usage.py`.
@@ -306,9 +310,13 @@ def _observed(model: Any) -> Iterator[None]:
 
 
 @cache
-def _in_steps(model_class: Any) -> Any:
+def _durable_subclass(model_class: Any) -> Any:
     """Return the durable subclass of a model's class. It has the same name and module as the original."""
-    bases = (_InSteps, AskingForUsage, model_class) if needs_asking(model_class) else (_InSteps, model_class)
+    bases = (
+        (_DurableModelMixin, AskingForUsage, model_class)
+        if omits_stream_usage(model_class)
+        else (_DurableModelMixin, model_class)
+    )
     return type(
         model_class.__name__, bases, {"__module__": model_class.__module__, "__qualname__": model_class.__qualname__}
     )
@@ -321,7 +329,7 @@ def _messages_of(model_input: Any) -> list[BaseMessage]:
     return convert_to_messages([model_input] if isinstance(model_input, str) else model_input)
 
 
-def _answered(messages: list[BaseMessage]) -> list[str]:
+def _answered_call_ids(messages: list[BaseMessage]) -> list[str]:
     """Return the sorted ids of the tool calls whose results are at the end of a conversation."""
     results = takewhile(lambda message: isinstance(message, ToolMessage), reversed(messages))
     return sorted(message.tool_call_id for message in results if isinstance(message, ToolMessage))
@@ -334,14 +342,14 @@ def content_of(messages: Sequence[Any]) -> list[Any]:
     which a checksum would obscure. The messages between them, and the middle of a long message, are replaced by
     checksums.
     """
-    texts = list(map(_said, messages))
+    texts = list(map(_text_of, messages))
     if len(texts) > 2 * _END_MESSAGES:
         texts[_END_MESSAGES:-_END_MESSAGES] = [_checksum(texts[_END_MESSAGES:-_END_MESSAGES])]
     end = _END_CHARACTERS
     return [text if len(text) <= 2 * end else [text[:end], _checksum([text[end:-end]]), text[-end:]] for text in texts]
 
 
-def _said(message: Any) -> str:
+def _text_of(message: Any) -> str:
     """Return the content and the tool calls of a message as text, without the ids of its content blocks."""
     if not isinstance(message, BaseMessage):  # A user's own reducer may leave a message as a dict or a string.
         return str(message)
@@ -355,7 +363,7 @@ def _checksum(texts: list[str]) -> str:
     return f"{reduce(lambda value, text: crc32(text.encode(errors='replace'), value), texts, 0):x}"
 
 
-def refuse_sync(method_name: str) -> None:
+def reject_sync_call(method_name: str) -> None:
     """Raise an error if workflow code makes a synchronous call, which would block it.
 
     `method_name`, such as ``model.invoke``, is for the message.

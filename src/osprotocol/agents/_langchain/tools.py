@@ -35,34 +35,34 @@ from pydantic import ValidationError
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, agent_step, as_step, exposing
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._langchain.events import Events, add_event
-from osprotocol.agents._langchain.graphs import FROM_GRAPH
+from osprotocol.agents._langchain.events import EventRecorder, add_event
+from osprotocol.agents._langchain.graphs import FROM_GRAPH_ATTRIBUTE
 from osprotocol.agents._langchain.model import step_name_of
 from osprotocol.agents._langgraph.answers import current_answers
-from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
+from osprotocol.agents._langgraph.config import SEND, checked_configurable, state_writes, user_configurable
 from osprotocol.agents._langgraph.functions import function_of
-from osprotocol.agents._langgraph.handover import handover
-from osprotocol.agents._langgraph.keys import Calls, Visit
+from osprotocol.agents._langgraph.handover import current_handover
+from osprotocol.agents._langgraph.keys import NodeCalls, Visit
 from osprotocol.agents._langgraph.nested_nodes import stopping_nested_nodes
-from osprotocol.agents._langgraph.scratch import Scratch
+from osprotocol.agents._langgraph.scratch import ScratchSaver
 from osprotocol.agents._langgraph.servers import server_of
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.steps import never_repeated
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
-from osprotocol.agents._langgraph.threads import Thread
+from osprotocol.agents._langgraph.threads import ThreadSaver
 from osprotocol.agents._langgraph.usage import metering
-from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._langgraph.values import EffectsCodec, GraphCodec
 from osprotocol.agents._limit_keys import UserCall
 from osprotocol.agents._limits import asks_to_pause
-from osprotocol.agents._mcp_sessions import call_on, note_finished_call
+from osprotocol.agents._mcp_sessions import call_checking_session, note_finished_call
 from osprotocol.context import Context, current_context, current_step
 from osprotocol.errors import WorkflowDefinitionError
 
 Result: TypeAlias = ToolMessage | Command[Any]
 Handler: TypeAlias = Callable[[ToolCallRequest], Awaitable[Result]]
 
-_VALUES = GraphValues()
-_interrupted: WeakKeyDictionary[Context, dict[str, list[Visit]]] = WeakKeyDictionary()
+_VALUES = GraphCodec()
+_interrupted_visits: WeakKeyDictionary[Context, dict[str, list[Visit]]] = WeakKeyDictionary()
 """The visits of the tool calls that wait for the answer to an interrupt, by pass and by a digest of the call."""
 
 
@@ -77,7 +77,7 @@ class _HandledError(Exception):
         self.outcome = outcome
 
 
-class ToolStep(WithEffects):
+class ToolStep(EffectsCodec):
     """One try of a tool call. The object is also the codec of its step, and so stores the side effects.
 
     The step's outcome is a dict with one of these keys: ``result``, ``interrupt`` for a question, or ``parent`` for a
@@ -91,26 +91,26 @@ class ToolStep(WithEffects):
     Attributes:
         _handover: set if `run_graph` has handed this call over to `Durable` (`_langgraph/handover.py`); otherwise None.
         _events: the callback events.
-        _sent: the effects on the graph, in order. Their kinds are ``state``, ``messages``, and ``custom`` for a
-            streamed chunk.
-        _writes: the writes to an in-memory store.
+        _graph_effects: the effects on the graph, in order. Their kinds are ``state``, ``messages``, and ``custom`` for
+            a streamed chunk.
+        _store_writes: the writes to an in-memory store.
         _handled: the error that the step has raised although it was handled, with the outcome that was made of it.
         _interrupt: the interrupt that the tool has raised in this pass, if any.
         _is_replayed: true unless the step's body has run in this pass.
-        _options: the task's ``configurable``. Its entry `SEND` is the function that writes to the graph's state.
+        _configurable: the task's ``configurable``. Its entry `SEND` is the function that writes to the graph's state.
     """
 
     def __init__(self, request: ToolCallRequest, handler: Handler, settings: StepSettings) -> None:
-        self._request, self._handler, self._handover = request, handler, handover.get()
+        self._request, self._handler, self._handover = request, handler, current_handover.get()
         self._settings = never_repeated(settings) if self._handover and self._handover.at_most_once else settings
-        self._events = Events(request.runtime.config)
-        self._sent: list[Any] = []
-        self._writes: list[Any] = []
-        super().__init__(events=self._events.stored, sent=self._sent, writes=self._writes)
+        self._events = EventRecorder(request.runtime.config)
+        self._graph_effects: list[Any] = []
+        self._store_writes: list[Any] = []
+        super().__init__(events=self._events.stored, sent=self._graph_effects, writes=self._store_writes)
         self._handled: tuple[Exception, dict[str, Any]] | None = None
         self._interrupt: GraphInterrupt | None = None
         self._is_replayed = True
-        self._options = options_of(request.runtime.config)
+        self._configurable = checked_configurable(request.runtime.config)
 
     async def run(self, content: Any, enter: Callable[[], None]) -> Result:
         """Execute or replay the step, and return the tool's result, or raise its error or interrupt.
@@ -123,7 +123,7 @@ class ToolStep(WithEffects):
         name = step_name_of(runtime.config.get("metadata"), call["name"])
         identity, visits_by_call = (
             {"id": call["id"], "arguments": call["args"]},
-            _interrupted.setdefault(current_context(), {}),
+            _interrupted_visits.setdefault(current_context(), {}),
         )
         call_digest = digest_of([name, identity, content, runtime.config["configurable"].get("thread_id")])
         visit = visits_by_call[call_digest].pop(0) if visits_by_call.get(call_digest) else Visit()
@@ -144,16 +144,16 @@ class ToolStep(WithEffects):
         except _HandledError as handled:
             outcome = handled.outcome
         except Exception:
-            await self._replay()
+            await self._replay_effects()
             raise
-        await self._replay()
+        await self._replay_effects()
         note_finished_call(server_of(self._request.tool))
         if not isinstance(outcome, dict) or not outcome.keys() & {"result", "interrupt", "parent"}:
             # A person has supplied the result of an interrupted step.
             return ToolMessage(str(outcome), tool_call_id=call["id"], name=call["name"])
         visit.load(outcome)
         if outcome.get("sent"):  # Old releases only: the writes to the state were part of the outcome.
-            self._options[SEND](outcome["sent"])
+            self._configurable[SEND](outcome["sent"])
         if "parent" in outcome:
             raise ParentCommand(outcome["parent"])
         if "interrupt" in outcome:
@@ -191,31 +191,32 @@ class ToolStep(WithEffects):
         """Run the tool while recording its effects, and return the outcome. This is the body of the step."""
         self._is_replayed, self._handled = False, None
         if (answers := current_answers.get()) is not None:
-            # The guard (`_langgraph/skips.py`) notices if the tool continues without the answer that people have given.
-            visit.guard.unused = answers.unused
+            # The guard (`_langgraph/skipped_answers.py`) notices if the tool continues without the answer that people
+            # have given.
+            visit.guard.unused_answers = answers.unused
         has_retries = bool(self._settings.get("retry"))
-        errors = _Errors() if has_retries or self._settings.get("limit") else None
+        errors = _ErrorWatcher() if has_retries or self._settings.get("limit") else None
         try:
             with (
                 stopping_nested_nodes(),
                 self._keyed(enter, visit),
                 self._events.recording(expose),
-                noting_writes(self._writes),
-                self._noting_messages(),
-                self._observed(errors, expose) as request,
+                noting_writes(self._store_writes),
+                self._recording_message_changes(),
+                self._recording_request(errors, expose) as request,
             ):
-                result = await call_on(server_of(request.tool), partial(self._handler, request))
+                result = await call_checking_session(server_of(request.tool), partial(self._handler, request))
         except ParentCommand as jump:
             return {"parent": jump.args[0]}
         except GraphInterrupt as stop:
-            if getattr(stop, FROM_GRAPH, False):
+            if getattr(stop, FROM_GRAPH_ATTRIBUTE, False):
                 problem = "runs an agent that stops at an interrupt; name it in Durable(agents=[...])"
                 raise WorkflowDefinitionError(self._request.tool_call["name"], problem) from None
             if answers is not None:
                 answers.check()
             self._interrupt, (question,) = stop, stop.args[0]
             return {"interrupt": question.value, "schema": question.response_schema, **visit.dump()}
-        outcome = {"result": _with_id(result), **visit.guard.dump(is_interrupted=False)}
+        outcome = {"result": _with_message_ids(result), **visit.guard.dump(is_interrupted=False)}
         # The error has become a result. Raise it anyway if the step must see it, to retry or to pause its limit.
         if errors is not None and errors.last is not None and (has_retries or asks_to_pause(errors.last)):
             self._handled = errors.last, outcome
@@ -237,11 +238,11 @@ class ToolStep(WithEffects):
         key = self._handover.key
         agent_step().use_keys(lambda: key)
         enter()
-        with Calls(visit, {}).keyed(), metering(current_step()):
+        with NodeCalls(visit, {}).keyed(), metering(current_step()):
             yield
 
     @contextmanager
-    def _observed(self, errors: _Errors | None, expose: Callable[[], None]) -> Iterator[ToolCallRequest]:
+    def _recording_request(self, errors: _ErrorWatcher | None, expose: Callable[[], None]) -> Iterator[ToolCallRequest]:
         """Yield a copy of the request that records the tool's writes to the state and to streams.
 
         The config is changed in place for the block. That is safe, because LangGraph makes a config for each tool call.
@@ -251,13 +252,13 @@ class ToolStep(WithEffects):
         original = runtime.config["configurable"]
 
         def send(writes: list[tuple[str, Any]]) -> None:
-            if tool_writes := own_writes(writes):
-                self._sent.append({"kind": "state", "data": _VALUES.dump(tool_writes)})
+            if tool_writes := state_writes(writes):
+                self._graph_effects.append({"kind": "state", "data": _VALUES.dump(tool_writes)})
             original[SEND](writes)
 
         def write(chunk: Any) -> None:
             expose()
-            add_event(self._sent, "custom", chunk)
+            add_event(self._graph_effects, "custom", chunk)
             runtime.stream_writer(chunk)
 
         def emit(delta: Any) -> None:
@@ -287,13 +288,13 @@ class ToolStep(WithEffects):
 
         Those graphs run inside the step, so they get the user's real checkpointer, if any, instead of our stand-in.
         """
-        if isinstance(saver, Scratch):
+        if isinstance(saver, ScratchSaver):
             # In `run_graph`, they inherit a `durability` option that requires a checkpointer.
-            return None if self._handover is None else Scratch()
-        return saver.saver if isinstance(saver, Thread) else saver
+            return None if self._handover is None else ScratchSaver()
+        return saver.saver if isinstance(saver, ThreadSaver) else saver
 
     @contextmanager
-    def _noting_messages(self) -> Iterator[None]:
+    def _recording_message_changes(self) -> Iterator[None]:
         """Record how the tool changes the state's list of messages in place.
 
         `as_step` cannot do that, because it does not watch the objects of libraries.
@@ -304,7 +305,7 @@ class ToolStep(WithEffects):
         try:
             yield
         finally:
-            # Each item is [index, message, whether the same object was edited], for `_change`.
+            # Each item is [index, message, whether the same object was edited], for `_apply_message_changes`.
             changed = [
                 [index, message, index < len(before) and message is before[index][0]]
                 for index, message in enumerate(messages)
@@ -313,44 +314,44 @@ class ToolStep(WithEffects):
                 or getattr(message, "__dict__", {}) != before[index][1]
             ]
             if changed or len(messages) != len(before):
-                self._sent.append(
+                self._graph_effects.append(
                     {"kind": "messages", "data": _VALUES.dump({"changed": changed, "size": len(messages)})}
                 )
 
-    async def _replay(self) -> None:
+    async def _replay_effects(self) -> None:
         """Repeat the recorded side effects, unless the tool has run in this pass."""
         if not self._is_replayed:
             return
         runtime = self._request.runtime
-        for effect in self._sent:
+        for effect in self._graph_effects:
             data = _VALUES.load(effect["data"])
             if effect["kind"] == "state":
-                self._options[SEND](data)
+                self._configurable[SEND](data)
             elif effect["kind"] == "messages":
-                _change(runtime.state["messages"], **data)
+                _apply_message_changes(runtime.state["messages"], **data)
             else:
                 runtime.stream_writer(data)
         await self._events.replay(runtime.emit_output_delta)
         if isinstance(runtime.store, StepStore):
-            await runtime.store.restore(self._writes)
+            await runtime.store.restore(self._store_writes)
 
 
 def _live_objects(runtime: Any) -> dict[str, Any]:
     """Return, by name, the objects that a tool can change in place so that the graph sees the change.
 
-    Messages are left to `ToolStep._noting_messages`.
+    Messages are left to `ToolStep._recording_message_changes`.
     """
     state = runtime.state if isinstance(runtime.state, dict) else {}
     object_by_name = {
         "context": runtime.context,
         **{f"state.{name}": value for name, value in state.items() if name != "messages"},
-        **{f"configurable.{name}": value for name, value in own_options(runtime.config).items()},
+        **{f"configurable.{name}": value for name, value in user_configurable(runtime.config).items()},
     }
     return {name: value for name, value in object_by_name.items() if not isinstance(value, str | int | float | None)}
 
 
-def _change(messages: list[Any], changed: list[Any], size: int) -> None:
-    """Apply the changes that `ToolStep._noting_messages` has recorded. `size` is the list's new length."""
+def _apply_message_changes(messages: list[Any], changed: list[Any], size: int) -> None:
+    """Apply the changes that `ToolStep._recording_message_changes` has recorded. `size` is the list's new length."""
     del messages[size:]
     for index, message, is_edited in changed:
         if is_edited:
@@ -359,7 +360,7 @@ def _change(messages: list[Any], changed: list[Any], size: int) -> None:
             messages[index : index + 1] = [message]
 
 
-def _with_id(result: Any) -> Any:
+def _with_message_ids(result: Any) -> Any:
     """Give an id to each tool message in a result that lacks one, and return the result.
 
     The id is then stored with the step. Otherwise, the graph would generate a different one in each pass.
@@ -372,7 +373,7 @@ def _with_id(result: Any) -> Any:
     return result
 
 
-class _Errors(BaseCallbackHandler):
+class _ErrorWatcher(BaseCallbackHandler):
     """A callback handler that sees a tool's error before the tool or a middleware turns it into a message.
 
     Attributes:
@@ -417,5 +418,5 @@ class _Errors(BaseCallbackHandler):
 
 
 # LangChain adds the handler in a registered variable to every call that begins while the variable is set.
-_errors: ContextVar[_Errors | None] = ContextVar("osprotocol_langchain_errors", default=None)
+_errors: ContextVar[_ErrorWatcher | None] = ContextVar("osprotocol_langchain_errors", default=None)
 register_configure_hook(_errors, inheritable=False)

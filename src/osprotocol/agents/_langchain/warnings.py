@@ -18,9 +18,9 @@ from langchain_core.tracers.context import register_configure_hook
 from osprotocol.agents._hosted import is_hosted, warn, warn_of_calls
 
 _NOT_DURABLE = "LangChain's call of {} is not durable, so each replay repeats it; {}"
-_NODE_OF_AGENT = re.compile(r"__start__|model|tools|.+\.(before|after)_(agent|model)")
+_AGENT_NODE_NAME = re.compile(r"__start__|model|tools|.+\.(before|after)_(agent|model)")
 """Matches the names of the nodes that ``create_agent`` builds."""
-STORED = "osprotocol_stored"
+STORED_RESPONSE_KEY = "osprotocol_stored"
 """A metadata key that marks a model which only plays back a stored response, and so needs no warning."""
 effectless_tools: ContextVar[frozenset[str]] = ContextVar("osprotocol_langchain_effectless", default=frozenset())
 """The names of the tools that may run outside a step here, such as those that run an agent whose own calls are
@@ -29,7 +29,7 @@ is_in_run_graph: ContextVar[bool] = ContextVar("osprotocol_langgraph_is_in_run_g
 """Whether `run_graph` is executing the current graph, whose nodes then are steps."""
 
 
-class _Watcher(BaseCallbackHandler):
+class _WarningHandler(BaseCallbackHandler):
     """The callback handler that logs the warnings."""
 
     run_inline = True
@@ -47,7 +47,7 @@ class _Watcher(BaseCallbackHandler):
             )
 
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
-        if STORED not in (kwargs.get("metadata") or {}):
+        if STORED_RESPONSE_KEY not in (kwargs.get("metadata") or {}):
             _warn("a model", "add Durable to the middleware of its agent, or use durable_model(model)")
 
     def on_llm_start(self, serialized: Any, prompts: Any, **kwargs: Any) -> None:
@@ -69,7 +69,7 @@ def _is_hand_built(metadata: dict[str, Any]) -> bool:
     guess only adds or omits a warning.
     """
     node = metadata.get("langgraph_node")
-    is_foreign_node = node is not None and not _NODE_OF_AGENT.fullmatch(node)
+    is_foreign_node = node is not None and not _AGENT_NODE_NAME.fullmatch(node)
     return metadata.get("ls_integration") == "langgraph" or is_foreign_node
 
 
@@ -90,4 +90,4 @@ def _warn(callee: str, advice: str) -> None:
 
 
 # LangChain adds the handler in a registered variable to every call. This variable always has its default.
-register_configure_hook(ContextVar("osprotocol_langchain_watcher", default=_Watcher()), inheritable=False)  # noqa: B039
+register_configure_hook(ContextVar("osprotocol_langchain_watcher", default=_WarningHandler()), inheritable=False)  # noqa: B039

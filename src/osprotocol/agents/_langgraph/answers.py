@@ -30,19 +30,25 @@ from langgraph.types import interrupt
 from osprotocol._runtime.adapters import workflow_run
 from osprotocol.agents._hosted import is_hosted, key_prefix, setting, takes_new_path, warn
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._langgraph.config import SCRATCHPAD, SEND, intercepting, options_of, using
-from osprotocol.agents._langgraph.keys import caller, model_call, note, with_all_tools
+from osprotocol.agents._langgraph.config import (
+    SCRATCHPAD,
+    SEND,
+    checked_configurable,
+    intercepting_graphs,
+    overriding_config,
+)
+from osprotocol.agents._langgraph.keys import current_requested_call, joining_tools, note_for_call, running_call_name
 from osprotocol.agents._langgraph.savers import NodeSaver
-from osprotocol.agents._langgraph.scratch import Scratch
+from osprotocol.agents._langgraph.scratch import ScratchSaver
 from osprotocol.agents._langgraph.state import digest_of
-from osprotocol.agents._langgraph.threads import RESUME, Questions, Thread
+from osprotocol.agents._langgraph.threads import RESUME, Questions, ThreadSaver
 from osprotocol.errors import WorkflowDefinitionError
 
-_ROUNDS = 3
+_MAX_UNUSED_ANSWERS = 3
 """The number of unused answers in a row at which a node fails, instead of asking yet again."""
 _ADVICE = "compute what it asks about, such as a draft, an id or the time, in an earlier node or a task"
 
-# `Answers._index` relies on these two details of the source of ``interrupt()``.
+# `Answers._next_answer_index` relies on these two details of the source of ``interrupt()``.
 _code = inspect.unwrap(interrupt).__code__
 require_internal("interrupt_counter" in _code.co_names, "langgraph", "the counter in interrupt()")
 require_internal("value" in _code.co_varnames, "langgraph", "the parameter value of interrupt()")
@@ -66,25 +72,27 @@ class Answers:
         task: LangGraph's id of the task.
         is_checked: set by `_langchain/tools.py` once a tool's step has checked for unused answers, so that the
             surrounding node does not.
-        _questions: a digest of the question for each answer, by index. It is empty unless the task was resumed.
+        _question_by_index: a digest of the question for each answer, by index. It is empty unless the task was resumed.
         _is_of_step: whether the task is a step's own node, and not, for example, a node of a graph inside that step.
-        _root: the prefix of the run's idempotency keys, which changes in a fork.
-        _used: the indexes of the answers that this execution has used.
+        _key_prefix: the prefix of the run's idempotency keys, which changes in a fork.
+        _used_indexes: the indexes of the answers that this execution has used.
     """
 
     def __init__(
         self, config: RunnableConfig, caller_by_index: dict[int, str] | None = None, *, discards: bool = False
     ) -> None:
-        self._config, self._options, self._discards = config, options_of(config), discards
-        self._name = config["metadata"]["langgraph_node"]
+        self._config, self._options, self._discards = config, checked_configurable(config), discards
+        self._node_name = config["metadata"]["langgraph_node"]
         self._scratchpad, saver = self._options[SCRATCHPAD], self._options.get(CONFIG_KEY_CHECKPOINTER)
-        questions_by_task = saver.questions if isinstance(saver, Scratch | Thread | NodeSaver) else Questions()
+        questions_by_task = (
+            saver.questions if isinstance(saver, ScratchSaver | ThreadSaver | NodeSaver) else Questions()
+        )
         # A task's namespace ends in ``NODE:TASK_ID``.
         self.task = config["metadata"]["langgraph_checkpoint_ns"].rpartition(":")[2]
-        self._questions, self._is_of_step = questions_by_task.get(self.task, {}), caller_by_index is not None
-        self._root = key_prefix()
+        self._question_by_index, self._is_of_step = questions_by_task.get(self.task, {}), caller_by_index is not None
+        self._key_prefix = key_prefix()
         self._caller_by_index = {} if caller_by_index is None else caller_by_index
-        self._used: set[int] = set()
+        self._used_indexes: set[int] = set()
         self._lock = threading.Lock()
         self.is_checked = self._is_matching = False
 
@@ -95,14 +103,18 @@ class Answers:
         This also applies to graphs that the code calls. The config is unchanged if the task was not resumed, or if a
         release up to 0.2.0, which did not match answers, has come this far.
         """
-        code_point = [self._name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
-        if not self._questions or (is_hosted() and not takes_new_path(code_point)):
+        code_point = [self._node_name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
+        if not self._question_by_index or (is_hosted() and not takes_new_path(code_point)):
             yield self._config
             return
         self._is_matching = True
-        changes = {SCRATCHPAD: replace(self._scratchpad, interrupt_counter=self._index), SEND: self._send}
+        changes = {SCRATCHPAD: replace(self._scratchpad, interrupt_counter=self._next_answer_index), SEND: self._send}
         try:
-            with setting(current_answers, self), intercepting(_call_graph), using(self._config, changes) as config:
+            with (
+                setting(current_answers, self),
+                intercepting_graphs(_call_graph),
+                overriding_config(self._config, changes) as config,
+            ):
                 yield config
         except GraphInterrupt:
             self.check()
@@ -115,8 +127,8 @@ class Answers:
         no longer applies, as may happen in a fork.
         """
         index_by_mark = {self._mark(index): index for index in range(len(self._scratchpad.resume))}
-        if are_valid := set(marks) <= {self._root, *index_by_mark}:
-            self._used |= {index for mark, index in index_by_mark.items() if mark in marks}
+        if are_valid := set(marks) <= {self._key_prefix, *index_by_mark}:
+            self._used_indexes |= {index for mark, index in index_by_mark.items() if mark in marks}
         return are_valid
 
     def _mark(self, index: int) -> str:
@@ -125,36 +137,37 @@ class Answers:
         A step cannot see the answers of an inner graph. Those are identified by the run's key prefix instead, so they
         count as valid until the run is forked.
         """
-        return digest_of([index, self._scratchpad.resume[index]]) if self._is_of_step else self._root
+        return digest_of([index, self._scratchpad.resume[index]]) if self._is_of_step else self._key_prefix
 
     def unused(self) -> list[Any]:
         """Return a list with the newest answer if the task has not used it, or else an empty list."""
         answers = self._scratchpad.resume if self._is_matching else []
-        return [] if len(answers) - 1 in self._used else answers[-1:]
+        return [] if len(answers) - 1 in self._used_indexes else answers[-1:]
 
     def check(self) -> None:
         """Warn that people are asked again, if the task was interrupted without having used its newest answer.
 
         Raises:
-            WorkflowDefinitionError: that has happened `_ROUNDS` times in a row.
+            WorkflowDefinitionError: that has happened `_MAX_UNUSED_ANSWERS` times in a row.
         """
         # Count the answers after the last one that was used.
-        unused_count = 0 if self.is_checked else len(self._scratchpad.resume) - 1 - max(self._used, default=-1)
+        unused_count = 0 if self.is_checked else len(self._scratchpad.resume) - 1 - max(self._used_indexes, default=-1)
         run = workflow_run()
         # A retry of the run may come with fixed code, so do not fail again before there is a new outcome.
         is_retried = not is_hosted() and run is not None and not run.has_new_outcome
-        if unused_count >= _ROUNDS and not is_retried:
+        if unused_count >= _MAX_UNUSED_ANSWERS and not is_retried:
             problem = f"asks another question each time it runs, so {unused_count} answers could not count; {_ADVICE}"
-            raise WorkflowDefinitionError(self._name, problem) from None
+            raise WorkflowDefinitionError(self._node_name, problem) from None
         if unused_count:
             self._warn()
 
     def _warn(self) -> None:
         warn(
-            f"{self._name!r} ran again and asked another question, so people are asked again; {_ADVICE}", in_steps=True
+            f"{self._node_name!r} ran again and asked another question, so people are asked again; {_ADVICE}",
+            in_steps=True,
         )
 
-    def _index(self) -> int:
+    def _next_answer_index(self) -> int:
         """Return the index of the answer for the calling ``interrupt()``. This is the replaced counter.
 
         If no answer fits, return the index past the end of the list, which makes ``interrupt()`` raise
@@ -168,7 +181,7 @@ class Answers:
             if index is None and (unaddressed_answer := self._scratchpad.get_null_resume(True)) is not None:
                 answers.append(unaddressed_answer)
                 index = self._take(question)
-            if index is None and self._discards and (unused := set(range(len(answers))) - self._used):
+            if index is None and self._discards and (unused := set(range(len(answers))) - self._used_indexes):
                 del answers[min(unused) :]
                 if not self.is_checked:
                     self._warn()
@@ -183,12 +196,12 @@ class Answers:
         """
         # The asker is the running tool, or else the tool call whose middleware is running. It is empty for the node's
         # own code.
-        asker = caller() or (call.place if (call := model_call.get()) else "")
+        asker = running_call_name() or (call.record_id if (call := current_requested_call.get()) else "")
         for index in range(len(self._scratchpad.resume)):
-            fits = index not in self._used and self._questions.get(index, question) == question
-            if fits and self._caller_by_index.setdefault(index, asker) in (asker, caller()):
-                note("answers", self._mark(index))
-                self._used.add(index)
+            fits = index not in self._used_indexes and self._question_by_index.get(index, question) == question
+            if fits and self._caller_by_index.setdefault(index, asker) in (asker, running_call_name()):
+                note_for_call("answers", self._mark(index))
+                self._used_indexes.add(index)
                 return index
         return None
 
@@ -217,9 +230,9 @@ class _Matching(Runnable[Any, Any]):
             return self._node.invoke(input, matching_config, **kwargs)
 
     async def ainvoke(self, input: Any, config: Any = None, **kwargs: Any) -> Any:
-        discards = isinstance(config["configurable"].get(CONFIG_KEY_CHECKPOINTER), Thread)
+        discards = isinstance(config["configurable"].get(CONFIG_KEY_CHECKPOINTER), ThreadSaver)
         with (answers := Answers(config, discards=discards)).matching() as matching_config:
-            return await with_all_tools(self._node.ainvoke(input, matching_config, **kwargs), answers.task)
+            return await joining_tools(self._node.ainvoke(input, matching_config, **kwargs), answers.task)
 
 
 def matching_nodes(graph: Pregel) -> dict[str, Any]:
@@ -230,7 +243,7 @@ def matching_nodes(graph: Pregel) -> dict[str, Any]:
     }
 
 
-def unmatched(node: Any) -> Any:
+def without_matching(node: Any) -> Any:
     """Return a node's runnable without the wrapper that `matching_nodes` may have added."""
     return node._node if isinstance(node, _Matching) else node
 

@@ -22,7 +22,7 @@ from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple, empt
 
 from osprotocol._values.state.list_cache import ListCache
 
-_DIGEST = 20
+_DIGEST_LENGTH = 20
 """The number of hexadecimal digits in the digest of a value."""
 
 
@@ -35,16 +35,16 @@ class CheckpointLog:
     Attributes:
         entries: one dict for each call of `put` or `put_writes`, oldest first. Only the latter have the key ``writes``.
         values: the serializer's type name and the Base64 data of each value, by digest.
-        _packed: the version and the packed value that each channel last had, by namespace and channel.
-        _lists: for each channel that holds a list, a cache that avoids serializing its unchanged items again.
+        _last_packed: the version and the packed value that each channel last had, by namespace and channel.
+        _list_caches: for each channel that holds a list, a cache that avoids serializing its unchanged items again.
     """
 
     def __init__(self, serde: Any, entries: Sequence[Any] = (), values: dict[str, list[str]] | None = None) -> None:
         self.entries = list(entries)
         self.values = values or {}
         self.serde = serde
-        self._packed: dict[tuple[str, str], tuple[Any, Any]] = {}
-        self._lists: dict[str, ListCache] = defaultdict(lambda: ListCache(self._store_each))
+        self._last_packed: dict[tuple[str, str], tuple[Any, Any]] = {}
+        self._list_caches: dict[str, ListCache] = defaultdict(lambda: ListCache(self._store_each))
 
     def dump(self, stored_digests: Collection[str] = ()) -> dict[str, Any]:
         """Return the log as JSON data, whose keys are the constructor's arguments `entries` and `values`.
@@ -67,10 +67,10 @@ class CheckpointLog:
         """Add a checkpoint. `parent` is the previous one's id, and `changed` names the channels that differ."""
         channels = {}
         for name, value in checkpoint["channel_values"].items():
-            version, cached = checkpoint["channel_versions"].get(name), self._packed.get((namespace, name))
+            version, cached = checkpoint["channel_versions"].get(name), self._last_packed.get((namespace, name))
             # Reuse the packed value while the channel's version is unchanged. The pair is (version, packed value).
             if name in changed or cached is None or cached[0] != version:
-                cached = self._packed[namespace, name] = (version, self._pack_channel(name, value))
+                cached = self._last_packed[namespace, name] = (version, self._pack_channel(name, value))
             channels[name] = cached[1]
         digests = {"checkpoint": self._store({**checkpoint, "channel_values": {}}), "metadata": self._store(metadata)}
         location = {"namespace": namespace, "id": checkpoint["id"], "parent": parent}
@@ -84,7 +84,7 @@ class CheckpointLog:
         packed = [[channel, self._pack(value)] for channel, value in writes]
         self.entries.append({"namespace": namespace, "id": id, "task": task, "path": path, "writes": packed})
 
-    async def copy(self, saver: BaseCheckpointSaver, saved: CheckpointTuple, deltas: Collection[str]) -> None:
+    async def copy_from(self, saver: BaseCheckpointSaver, saved: CheckpointTuple, deltas: Collection[str]) -> None:
         """Add a checkpoint that was read from a checkpointer, with all that a graph needs to continue from it.
 
         Args:
@@ -151,7 +151,7 @@ class CheckpointLog:
                 await saver.aput(config, checkpoint, load(entry["metadata"]), versions)
 
     def _pack_channel(self, name: str, value: Any) -> str | list[str]:
-        return self._lists[name].convert(value) if type(value) is list else self._store(value)
+        return self._list_caches[name].convert(value) if type(value) is list else self._store(value)
 
     def _pack(self, value: Any) -> str | list[str]:
         return self._store_each(value) if type(value) is list else self._store(value)
@@ -162,7 +162,7 @@ class CheckpointLog:
     def _store(self, value: Any) -> str:
         """Serialize a value, add it to `values` if it is new, and return its digest."""
         kind, data = self.serde.dumps_typed(value)
-        digest = hashlib.sha256(kind.encode() + data).hexdigest()[:_DIGEST]
+        digest = hashlib.sha256(kind.encode() + data).hexdigest()[:_DIGEST_LENGTH]
         if digest not in self.values:
             self.values[digest] = [kind, b64encode(data).decode()]
         return digest

@@ -24,27 +24,27 @@ CALL, SEND = "__pregel_call", "__pregel_send"
 """The keys of LangGraph's functions that schedule a ``@task`` and that write to the graph's state, in that order."""
 SCRATCHPAD = "__pregel_scratchpad"
 """The key of a task's scratchpad, which holds the answers to its interrupts and counts interrupts and subgraphs."""
-_METADATA = "langgraph_step", "langgraph_node", "langgraph_path", "langgraph_checkpoint_ns"
-_around: ContextVar[Callable[..., Any] | None] = ContextVar("osprotocol_langgraph_around", default=None)
-_notice: ContextVar[Callable[[Pregel], None] | None] = ContextVar("osprotocol_langgraph_notice", default=None)
+_METADATA_KEYS = "langgraph_step", "langgraph_node", "langgraph_path", "langgraph_checkpoint_ns"
+_interceptor: ContextVar[Callable[..., Any] | None] = ContextVar("osprotocol_langgraph_around", default=None)
+_observer: ContextVar[Callable[[Pregel], None] | None] = ContextVar("osprotocol_langgraph_notice", default=None)
 
 
-def options_of(config: RunnableConfig) -> dict[str, Any]:
+def checked_configurable(config: RunnableConfig) -> dict[str, Any]:
     """Return a task's ``configurable`` dict, after checking that LangGraph has the internals that the adapter uses."""
     options: dict[str, Any] = config["configurable"]
-    for key in (CALL, SEND, SCRATCHPAD, *_METADATA):
+    for key in (CALL, SEND, SCRATCHPAD, *_METADATA_KEYS):
         require_internal(key in options or key in config["metadata"], "langgraph", f"{key} in the config of a task")
     for name in ("resume", "interrupt_counter", "subgraph_counter", "get_null_resume"):
         require_internal(hasattr(options[SCRATCHPAD], name), "langgraph", f"{name} in the scratchpad of a task")
     return options
 
 
-def own_options(config: RunnableConfig) -> dict[str, Any]:
+def user_configurable(config: RunnableConfig) -> dict[str, Any]:
     """Return the entries that the user has put into ``configurable``, without those that LangGraph adds."""
     return {key: value for key, value in config["configurable"].items() if not key.startswith(("__", "checkpoint_"))}
 
 
-def own_writes(writes: Sequence[tuple[str, Any]]) -> list[tuple[str, Any]]:
+def state_writes(writes: Sequence[tuple[str, Any]]) -> list[tuple[str, Any]]:
     """Return those of a task's ``(channel, value)`` writes that change the user's state.
 
     LangGraph's internal channels, such as that of the answers to interrupts, begin with two underscores. Their values
@@ -54,7 +54,7 @@ def own_writes(writes: Sequence[tuple[str, Any]]) -> list[tuple[str, Any]]:
 
 
 @contextmanager
-def using(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableConfig]:
+def overriding_config(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableConfig]:
     """Yield a copy of a config with `changes` merged into ``configurable``, and make it current in the block.
 
     Functions such as ``interrupt()`` and ``get_runtime()`` read the current config from a context variable of
@@ -65,38 +65,38 @@ def using(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableC
         yield changed_config
 
 
-def intercepting(interceptor: Callable[..., Any]) -> AbstractContextManager[None]:
+def intercepting_graphs(interceptor: Callable[..., Any]) -> AbstractContextManager[None]:
     """Replace each call of a graph in the block with ``interceptor(method_name, method, graph, *args, **options)``.
 
     `method` is the unpatched, unbound ``astream``, ``invoke`` or ``stream``. An ``ainvoke`` arrives as ``astream``,
     which it calls. In nested blocks, only the innermost interceptor applies.
     """
-    _intercept_calls()
-    return setting(_around, interceptor)
+    _patch_graph_methods()
+    return setting(_interceptor, interceptor)
 
 
-def observing(observer: Callable[[Pregel], None]) -> AbstractContextManager[None]:
+def observing_graphs(observer: Callable[[Pregel], None]) -> AbstractContextManager[None]:
     """Pass each graph that is called in the block to `observer` first. The observer may raise to prevent the call."""
-    _intercept_calls()
-    return setting(_notice, observer)
+    _patch_graph_methods()
+    return setting(_observer, observer)
 
 
 @cache
-def _intercept_calls() -> None:
+def _patch_graph_methods() -> None:
     """Patch the methods of `Pregel`, once per process. Outside the blocks above, they behave as before."""
     for name in ("astream", "invoke", "stream"):
-        _intercept(name)
+        _patch_method(name)
 
 
-def _intercept(name: str) -> None:
+def _patch_method(name: str) -> None:
     @wraps(method := getattr(Pregel, name))
     def call(*args: Any, **options: Any) -> Any:
-        if (observer := _notice.get()) is not None:
+        if (observer := _observer.get()) is not None:
             # The first argument is the graph itself.
             observer(args[0])
         return (
             method(*args, **options)
-            if (interceptor := _around.get()) is None
+            if (interceptor := _interceptor.get()) is None
             else interceptor(name, method, *args, **options)
         )
 

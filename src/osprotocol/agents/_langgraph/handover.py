@@ -29,15 +29,15 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from osprotocol._lifecycle.formats import STOPPED_WORK
-from osprotocol.agents._calls import CallRecord, whole_key
+from osprotocol.agents._calls import CallRecord, complete_key
 from osprotocol.agents._hosted import key_prefix, record_of, setting, settings_of, step_name, this_run
 from osprotocol.agents._langgraph.answers import Answers
-from osprotocol.agents._langgraph.config import observing
+from osprotocol.agents._langgraph.config import observing_graphs
 from osprotocol.agents._langgraph.durable_agents import DurableAgent, agent_of, may_ask_people
 from osprotocol.agents._langgraph.functions import function_of
-from osprotocol.agents._langgraph.keys import caller
-from osprotocol.agents._langgraph.sending import Sender
-from osprotocol.agents._langgraph.steps import GraphRun, above, place_of
+from osprotocol.agents._langgraph.keys import running_call_name
+from osprotocol.agents._langgraph.sending import NodeSender
+from osprotocol.agents._langgraph.steps import GraphRun, location_of, parent_location
 from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.agents.policy import Allow, Ask, Deny, rule_for
 from osprotocol.context import current_context
@@ -66,7 +66,7 @@ class Handover(NamedTuple):
     key: str
     question: Ask | None
 
-    def completed(self, rule: Allow | Ask | Deny) -> Allow | Ask | Deny:
+    def effective_rule(self, rule: Allow | Ask | Deny) -> Allow | Ask | Deny:
         """Return the rule to apply in place of `rule`. An `Ask` defaults to the graph's approvers and timeout."""
         if isinstance(rule, Allow) and self.question is not None:
             rule = self.question
@@ -78,23 +78,23 @@ class Handover(NamedTuple):
 
 
 @dataclass
-class _Task:
+class _ToolCallState:
     """The state of one tool call in one pass. It is kept while LangGraph repeats the node after interrupts.
 
     Attributes:
         tool: the name of the tool.
-        is_from_release: whether a release up to 0.4.0, which had no handovers, began the call's step.
+        is_from_old_release: whether a release up to 0.4.0, which had no handovers, began the call's step.
         question: the rule that was passed to `hand_over` in this pass, if any.
         handover: None until the call has been handed over.
     """
 
     tool: str
-    is_from_release: bool
+    is_from_old_release: bool
     question: Ask | None = None
     handover: Handover | None = None
 
 
-class _Tasks(dict[str, _Task]):
+class _ToolCallStates(dict[str, _ToolCallState]):
     """The states of a pass's tool calls, by the checkpoint namespace of the LangGraph task that makes each call."""
 
 
@@ -102,9 +102,9 @@ class _NeedsPeople(BaseException):
     """Ends a step so that its call is handed over. Middleware would turn an `Exception` into a tool message."""
 
 
-handover: ContextVar[Handover | None] = ContextVar("osprotocol_langgraph_handover", default=None)
+current_handover: ContextVar[Handover | None] = ContextVar("osprotocol_langgraph_handover", default=None)
 """The handover of the call that is running in hosted code, for `Durable` to read; None for other calls."""
-_task_in_step: ContextVar[_Task | None] = ContextVar("osprotocol_langgraph_task_in_step", default=None)
+_call_in_step: ContextVar[_ToolCallState | None] = ContextVar("osprotocol_langgraph_task_in_step", default=None)
 """The call that is being tried inside its node's step, and can still be handed over."""
 
 
@@ -113,9 +113,9 @@ def hand_over(question: Ask) -> None:
 
     Return without effect if the call cannot be handed over, in which case `Durable` raises an error.
     """
-    task = _task_in_step.get()
+    task = _call_in_step.get()
     # If there is a `caller()`, the tool has already begun, and the question comes from an agent inside it.
-    if task is not None and not caller():
+    if task is not None and not running_call_name():
         task.question = question
         raise _NeedsPeople
 
@@ -144,9 +144,9 @@ class AgentTools:
 
     async def invoke(self, node_input: Any, config: RunnableConfig) -> Any:
         """Run one tool call as a step, then in hosted code if it was handed over. Return the node's update."""
-        if (call := _call_in(node_input)) is None:
+        if (call := _tool_call_in(node_input)) is None:
             return await self.as_step(self._call_tools, node_input, config)
-        task = self._task_of(call["name"], config)
+        task = self._call_state(call["name"], config)
         if task.handover is None:
             settings = settings_of(self.agent.tools, task.tool, function_of(self.node.tools_by_name.get(task.tool)))
             # The node's step does not wait for the limit. After the handover, the step of each try does.
@@ -154,25 +154,27 @@ class AgentTools:
             try_in_step = partial(self._try_in_step, task, has_limit=has_limit)
             update = await self.as_step(try_in_step, node_input, config, settings)
             if not (isinstance(update, dict) and _HANDOVER in update):
-                return _as_result(update, call) if settings.get("at_most_once") else update
-            task.handover = self._handover(task, **update[_HANDOVER])
-        return await self._outside_step(task.tool, task.handover, node_input, config)
+                return _as_update(update, call) if settings.get("at_most_once") else update
+            task.handover = self._build_handover(task, **update[_HANDOVER])
+        return await self._run_handed_over(task.tool, task.handover, node_input, config)
 
-    def _task_of(self, tool: str, config: RunnableConfig) -> _Task:
+    def _call_state(self, tool: str, config: RunnableConfig) -> _ToolCallState:
         """Return the state of the call that a config belongs to, creating it on the node's first execution."""
-        recorded = record_of(self.name, place_of(config))
-        task = _Task(tool, is_from_release=recorded is not None and recorded.format < STOPPED_WORK)
-        return this_run().local(_Tasks).setdefault(config["configurable"]["checkpoint_ns"], task)
+        recorded = record_of(self.name, location_of(config))
+        task = _ToolCallState(tool, is_from_old_release=recorded is not None and recorded.format < STOPPED_WORK)
+        return this_run().local(_ToolCallStates).setdefault(config["configurable"]["checkpoint_ns"], task)
 
     async def _call_tools(self, node_input: Any, config: RunnableConfig) -> Any:
         return await node_tools.get().invoke(self.node, node_input, config)
 
-    async def _try_in_step(self, task: _Task, node_input: Any, config: RunnableConfig, *, has_limit: bool) -> Any:
+    async def _try_in_step(
+        self, task: _ToolCallState, node_input: Any, config: RunnableConfig, *, has_limit: bool
+    ) -> Any:
         """Run the call as the body of its step. Return the node's update, or a `_HANDOVER` result if it must leave."""
         visit = node_tools.get().calls.visit
         if not (has_limit or self.agent.always_asks(task.tool)):
-            on_subagent = partial(self._begin_subagent, task, visit.record("subagent"))
-            with suppress(_NeedsPeople), setting(_task_in_step, task), self._observing(task.tool, on_subagent):
+            on_subagent = partial(self._begin_subagent, task, visit.call_record("subagent"))
+            with suppress(_NeedsPeople), setting(_call_in_step, task), self._observing(task.tool, on_subagent):
                 return await self._call_tools(node_input, config)
         # A worker of release 0.4.0 does not know handovers, and would execute the call again.
         this_run().require_format(STOPPED_WORK)
@@ -181,15 +183,15 @@ class AgentTools:
 
     def _observing(self, tool: str, observer: Callable[[Pregel], None]) -> AbstractContextManager[None]:
         """Return a context that passes each called graph to `observer`, if the tool is declared to run a subagent."""
-        return observing(observer) if tool in self.agent.agents else nullcontext()
+        return observing_graphs(observer) if tool in self.agent.agents else nullcontext()
 
-    def _begin_subagent(self, task: _Task, record: CallRecord, subagent: Pregel) -> None:
+    def _begin_subagent(self, task: _ToolCallState, record: CallRecord, subagent: Pregel) -> None:
         """Hand the call over if the subagent that is about to start may ask for an approval.
 
         If an earlier execution has already started a subagent inside this step, the call stays in the step, because the
         subagent's tool calls would get other idempotency keys outside. The stored `record` remembers that.
         """
-        has_begun = task.is_from_release or record.fields
+        has_begun = task.is_from_old_release or record.fields
         if not has_begun and may_ask_people(subagent):
             raise _NeedsPeople
         if not record.fields:
@@ -199,26 +201,28 @@ class AgentTools:
     def _guard_subagent(self, subagent: Pregel) -> None:
         """Check the tool calls of a subagent against the outer agent's policy, unless it has its own `Durable`."""
         # This runs in the context of the tool that calls the subagent, so the variable needs no reset.
-        _bypass.set(_Bypass(self.agent, self.node) if agent_of(subagent) is None else None)
+        _bypass_guard.set(_PolicyBypassGuard(self.agent, self.node) if agent_of(subagent) is None else None)
 
-    def _handover(self, task: _Task, *, key: str, has_question: bool) -> Handover:
+    def _build_handover(self, task: _ToolCallState, *, key: str, has_question: bool) -> Handover:
         """Build the handover from a step's result. A replay lacks the original question, and uses `Ask()`."""
         return Handover(
             node=self.agent.guard(self.node),
             rules=self.run.rules,
             at_most_once=self.name in self.run.at_most_once,
-            key=whole_key(key, key_prefix()),
+            key=complete_key(key, key_prefix()),
             question=(task.question or Ask()) if has_question else None,
         )
 
-    async def _outside_step(self, tool: str, call_handover: Handover, node_input: Any, config: RunnableConfig) -> Any:
+    async def _run_handed_over(
+        self, tool: str, call_handover: Handover, node_input: Any, config: RunnableConfig
+    ) -> Any:
         """Run a call that was handed over in a `ctx.host` of its own, and return the node's update."""
-        location = place_of(config)
+        location = location_of(config)
 
         async def call() -> Any:
             with (
-                setting(handover, call_handover),
-                setting(above, location),
+                setting(current_handover, call_handover),
+                setting(parent_location, location),
                 Answers(config).matching() as task_config,
                 self.with_subagents(tool) if tool in self.agent.agents else nullcontext(),
                 self._observing(tool, self._guard_subagent),
@@ -230,19 +234,21 @@ class AgentTools:
         except GraphInterrupt as interruption:
             # `run_graph` sorts the interrupts by location, so that it asks in the same order in every pass.
             for raised in interruption.args[0]:
-                self.run.places.setdefault(raised.id, location)  # A subagent's node may have set it already.
+                self.run.location_by_interrupt_id.setdefault(
+                    raised.id, location
+                )  # A subagent's node may have set it already.
             raise
         except Exception:
             # LangGraph cancels the other tool calls when one fails, so let them finish first.
-            if running := self.run.running_beside(self.name):
+            if running := self.run.running_executions(self.name):
                 await asyncio.wait(running)
             raise
         if self.run.transcript.stream:
-            Sender(self.run.transcript).settle(update, (step_name(self.name), location))
+            NodeSender(self.run.transcript).settle(update, (step_name(self.name), location))
         return update
 
 
-def _call_in(node_input: Any) -> dict[str, Any] | None:
+def _tool_call_in(node_input: Any) -> dict[str, Any] | None:
     """Return the tool call in a node's input, or None if a `Command` has sent the node the whole state instead."""
     match node_input:
         case [{"type": "tool_call"} as call] | {"tool_call": call}:  # Older releases of LangChain use the second form.
@@ -251,7 +257,7 @@ def _call_in(node_input: Any) -> dict[str, Any] | None:
             return None
 
 
-def _as_result(update: Any, call: dict[str, Any]) -> Any:
+def _as_update(update: Any, call: dict[str, Any]) -> Any:
     """Return the result of an at-most-once step as an update of the state.
 
     After a crash in such a step, a person may supply its result. If that is only the tool's output, and not an update,
@@ -264,7 +270,7 @@ def _as_result(update: Any, call: dict[str, Any]) -> Any:
     return {"messages": [ToolMessage(str(update), tool_call_id=call["id"], name=call["name"])]}
 
 
-class _Bypass(BaseCallbackHandler):
+class _PolicyBypassGuard(BaseCallbackHandler):
     """Fails the run if a subagent without `Durable` calls a tool that the outer agent's policy restricts."""
 
     # These flags tell LangChain to propagate the handler's errors, to call it without a thread pool, and to send it no
@@ -278,15 +284,15 @@ class _Bypass(BaseCallbackHandler):
         name = serialized["name"]
         if name in self._tools and not isinstance(rule_for(self._policy, name, kwargs.get("inputs") or {}), Allow):
             # Middleware would turn an ordinary error into a message for the model.
-            this_run().fail(without_durable(name))
+            this_run().fail(missing_durable_error(name))
 
 
-def without_durable(name: str) -> WorkflowDefinitionError:
+def missing_durable_error(name: str) -> WorkflowDefinitionError:
     """Return the error for a restricted tool that was called by a subagent without `Durable`."""
     advice = "add Durable to the middleware of each subagent, also of 'general-purpose'"
     return WorkflowDefinitionError(name, f"was called by an agent without Durable; {advice}")
 
 
-_bypass: ContextVar[_Bypass | None] = ContextVar("osprotocol_langgraph_bypass", default=None)
+_bypass_guard: ContextVar[_PolicyBypassGuard | None] = ContextVar("osprotocol_langgraph_bypass", default=None)
 # LangChain adds the handler in this variable, if there is one, to the callbacks of everything that starts.
-register_configure_hook(_bypass, inheritable=False)
+register_configure_hook(_bypass_guard, inheritable=False)

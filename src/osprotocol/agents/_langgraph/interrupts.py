@@ -25,7 +25,7 @@ from osprotocol.context import Context, current_context
 from osprotocol.protocol.approval import ApprovalConfig
 
 
-async def answers_to(
+async def ask_for_answers(
     interrupts: list[tuple[str, Interrupt]], round: int, content: Any, rules: ApprovalConfig
 ) -> dict[str, Any]:
     """Ask people about all interrupts at once, and return their answers by interrupt id, for ``Command(resume=...)``.
@@ -41,13 +41,13 @@ async def answers_to(
     async def ask(interrupt: Interrupt) -> Any:
         # The id of an interrupt differs in each pass, so a replay recognizes the request by its question.
         with about([content, to_json(interrupt.value, fallback=repr).decode()]):
-            return await ctx.host(_answer_to(ctx, rules, interrupt), key=key)
+            return await ctx.host(_ask_for_answer(ctx, rules, interrupt), key=key)
 
     answers = await asyncio.gather(*(ask(interrupt) for _, interrupt in interrupts))
     return {interrupt.id: answer for (_, interrupt), answer in zip(interrupts, answers, strict=True)}
 
 
-async def _answer_to(ctx: Context, rules: ApprovalConfig, interrupt: Interrupt) -> Any:
+async def _ask_for_answer(ctx: Context, rules: ApprovalConfig, interrupt: Interrupt) -> Any:
     """Ask people about one interrupt, and return the value that ``interrupt()`` is to return.
 
     The interrupt's value decides how people are asked:
@@ -79,26 +79,26 @@ async def _answer_to(ctx: Context, rules: ApprovalConfig, interrupt: Interrupt) 
         )
     prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
     schema: Any = interrupt.response_schema or {}
-    answer_type: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema))] if schema else Any
-    return await _input(ctx, rules, _shortened(prompt), InterruptAnswer(TypeAdapter(answer_type)))
+    answer_type: Any = Annotated[JsonValue, WithJsonSchema(_inline_references(schema, schema))] if schema else Any
+    return await _wait_for_input(ctx, rules, _shortened(prompt), InterruptAnswer(TypeAdapter(answer_type)))
 
 
-async def _input(ctx: Context, rules: ApprovalConfig, prompt: str, answer_type: Any) -> Any:
+async def _wait_for_input(ctx: Context, rules: ApprovalConfig, prompt: str, answer_type: Any) -> Any:
     timeout = None if rules.timeout_ms is None else timedelta(milliseconds=rules.timeout_ms)
     return await ctx.wait_for_input(prompt, answer_type, approvers=rules.approvers, timeout=timeout)
 
 
-def _inlined(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
+def _inline_references(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
     """Return a part of the JSON Schema `root` with its references inlined, because pydantic does not pass them on.
 
     `seen` holds the references that are being expanded. A recursive reference is dropped, so it allows any value.
     """
     if isinstance(part, list):
-        return [_inlined(subschema, root, seen) for subschema in part]
+        return [_inline_references(subschema, root, seen) for subschema in part]
     if not isinstance(part, dict):
         return part
     own_keywords = {
-        key: _inlined(subschema, root, seen)
+        key: _inline_references(subschema, root, seen)
         for key, subschema in part.items()
         if key != "$defs"
         and not (key == "$ref" and isinstance(subschema, str))
@@ -106,7 +106,11 @@ def _inlined(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
     }
     reference = part.get("$ref")
     target = None if reference in seen else resolve_reference(reference, root)
-    return _inlined(target, root, (*seen, part["$ref"])) | own_keywords if isinstance(target, dict) else own_keywords
+    return (
+        _inline_references(target, root, (*seen, part["$ref"])) | own_keywords
+        if isinstance(target, dict)
+        else own_keywords
+    )
 
 
 def _is_discriminator(key: str, value: Any) -> bool:
@@ -135,7 +139,7 @@ async def _review(
     name, arguments = action["name"], action["args"]
     prompt = _shortened(action.get("description") or f"Allow {name}?")
     if "respond" in allowed and "approve" not in allowed and "edit" not in allowed:
-        return {"type": "respond", "message": await _input(ctx, rules, prompt, str)}
+        return {"type": "respond", "message": await _wait_for_input(ctx, rules, prompt, str)}
     edit_schema = (schema or {"type": "object"}) if "edit" in allowed else None
     decision = await consent(ctx, {name: Ask(rules, prompt)}, name, arguments, edit=edit_schema)
     if not decision.allowed:

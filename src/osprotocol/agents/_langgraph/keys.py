@@ -4,8 +4,8 @@ After an ``interrupt()``, LangGraph executes a node again from its start. Each *
 normally have a new key, so an effect before the interrupt could happen twice. A `Visit` spans all executions and gives
 them the key of the first.
 
-One node may also call several tools, which must not share a key. `Calls` gives each call a *name* that is the same in
-every execution, and the call's key is ``<key of the visit>:<name>``. `steps.py` uses both classes for nodes, and
+One node may also call several tools, which must not share a key. `NodeCalls` gives each call a *name* that is the same
+in every execution, and the call's key is ``<key of the visit>:<name>``. `steps.py` uses both classes for nodes, and
 `_langchain/tools.py` for tools.
 """
 
@@ -27,12 +27,12 @@ from langchain_core.tracers.context import register_configure_hook
 from langgraph.errors import GraphInterrupt
 
 from osprotocol._runtime.adapters import AgentStep, PastOperation, digest_of_text
-from osprotocol.agents._calls import CallRecord, whole_key
+from osprotocol.agents._calls import CallRecord, complete_key
 from osprotocol.agents._hosted import agent_step, key_prefix, record_of, setting, takes_new_path, warn
-from osprotocol.agents._langgraph.skips import AnswerGuard
+from osprotocol.agents._langgraph.skipped_answers import AnswerGuard
 from osprotocol.agents._langgraph.state import digest_of
 
-_JOIN_S = 60
+_TOOL_WAIT_TIMEOUT_S = 60
 """How long an interrupt waits for the node's other tools. It is bounded since a tool may never report its end."""
 
 
@@ -45,43 +45,43 @@ class Visit:
     Attributes:
         executions: the number of executions so far, including the current one.
         key: the idempotency key; None until the first execution has begun or was found in the journal.
-        is_old: whether release 0.2.0 may have executed the visit. There, each execution had its own key, which all its
-            tools shared.
+        is_from_old_release: whether release 0.2.0 may have executed the visit. There, each execution had its own key,
+            which all its tools shared.
         guard: notices when an execution no longer asks a question that a person has answered.
-        _root: the prefix of all keys of this run.
-        _inherits: whether the current execution uses the key of an earlier one.
-        _record: the journal's record of the current execution, as long as that is replayed and not executed.
+        _key_prefix: the prefix of all keys of this run.
+        _inherits_key: whether the current execution uses the key of an earlier one.
+        _replayed_record: the journal's record of the current execution, as long as that is replayed and not executed.
     """
 
     def __init__(self) -> None:
-        self._root = key_prefix()
-        self.executions, self._inherits = 0, False
+        self._key_prefix = key_prefix()
+        self.executions, self._inherits_key = 0, False
         self.key: str | None = None
-        self.is_old = False
+        self.is_from_old_release = False
         self.guard = AnswerGuard()
-        self._record: PastOperation | None = None
+        self._replayed_record: PastOperation | None = None
 
     def prepare(self, name: str, call: object, content: Any = None, *, has_tools: bool = False) -> None:
         """Begin an execution, and decide which key it will use.
 
         `name`, `call` and `content` are those that `as_step` is about to get. Pass `has_tools` if the calls inside the
-        step will get keys of their own from `Calls`.
+        step will get keys of their own from `NodeCalls`.
         """
         self.executions += 1
-        self._record = record = record_of(name, call, content)
+        self._replayed_record = record = record_of(name, call, content)
         recorded_key = None if record is None else record.idempotency_key
         # Old releases only: if release 0.2.0 may have come this far, keep the keys that it used.
         differs_from_old_release = has_tools or self.executions > 1
         if differs_from_old_release and not takes_new_path(
             [name, call, self.executions], is_recorded=recorded_key is not None
         ):
-            self.key, self.is_old = None, True
-        self.key, self._inherits = self.key or recorded_key, self.key is not None
+            self.key, self.is_from_old_release = None, True
+        self.key, self._inherits_key = self.key or recorded_key, self.key is not None
 
     def enter(self) -> AgentStep:
         """Make the running step use the visit's idempotency key, and return the step."""
         step = agent_step()
-        self.key = key = str(self.key) if self._inherits else step.idempotency_key
+        self.key = key = str(self.key) if self._inherits_key else step.idempotency_key
 
         def find_key() -> str:
             # Code that reads the key is presumably about to cause an effect.
@@ -89,12 +89,12 @@ class Visit:
             return key
 
         step.use_keys(find_key)
-        self._record = None
+        self._replayed_record = None
         return step
 
-    def record(self, record_id: str) -> CallRecord:
+    def call_record(self, record_id: str) -> CallRecord:
         """Return the stored record of a call in this visit. `record_id` must cover the tool and its arguments."""
-        return CallRecord.in_step(str(self.key).removeprefix(self._root), record_id, "", None)
+        return CallRecord.in_step(str(self.key).removeprefix(self._key_prefix), record_id, "", None)
 
     def dump(self) -> dict[str, Any]:
         """Return the fields that an interrupted execution adds to its result.
@@ -102,53 +102,53 @@ class Visit:
         They include the key, because a retry of the run may move the step to another position. The key is stored
         without the run's prefix, which differs in a fork.
         """
-        return {"key": str(self.key).removeprefix(self._root), **self.guard.dump(is_interrupted=True)}
+        return {"key": str(self.key).removeprefix(self._key_prefix), **self.guard.dump(is_interrupted=True)}
 
     def load(self, step_result: dict[str, Any]) -> None:
         """Read the result of an execution, whether replayed or new, and adopt the key in it if there is one."""
-        self.guard.load(step_result, self._record)
+        self.guard.load(step_result, self._replayed_record)
         if key := step_result.get("key"):
-            self.key = whole_key(key, self._root)
+            self.key = complete_key(key, self._key_prefix)
 
 
 @dataclass
-class ModelCall:
+class RequestedCall:
     """A tool call that a model has requested from a `ToolNode`, including its middleware and all its tries.
 
     Attributes:
-        place: identifies the call within its visit, by its index in the node and a digest of tool and arguments.
-        asked: LangChain's tool call, a dict with ``name``, ``args`` and ``id``.
-        record: the stored record. `tools.py` writes the result there, and `Calls.claim` the names of the tries, under
-            ``keys``.
-        used: what `note` has collected, by kind.
+        record_id: identifies the call within its visit, by its index in the node and a digest of tool and arguments.
+        tool_call: LangChain's tool call, a dict with ``name``, ``args`` and ``id``.
+        record: the stored record. `tools.py` writes the result there, and `NodeCalls.name_call` the names of the tries,
+            under ``keys``.
+        used: what `note_for_call` has collected, by kind.
         is_finished: whether the call has a result.
     """
 
-    place: str
-    asked: dict[str, Any]
+    record_id: str
+    tool_call: dict[str, Any]
     record: CallRecord
     used: dict[str, list[Any]] = field(default_factory=dict)
     is_finished: bool = False
 
 
-model_call: ContextVar[ModelCall | None] = ContextVar("osprotocol_langgraph_model_call", default=None)
+current_requested_call: ContextVar[RequestedCall | None] = ContextVar("osprotocol_langgraph_model_call", default=None)
 """The requested tool call that is running in this context, if any. `tools.py` sets it."""
 
 
-def note(kind: str, value: Any) -> Any:
-    """Add a value to `used` of the running `ModelCall`, if there is one, and return the value.
+def note_for_call(kind: str, value: Any) -> Any:
+    """Add a value to `used` of the running `RequestedCall`, if there is one, and return the value.
 
     When a later execution skips the finished call, these values make up for what the call did to its node. The kinds,
     which are stored, are ``answers`` (to interrupts), ``tasks`` and ``graphs`` (the numbers that it took), ``sent``
     (writes to the state), ``writes`` (to a store) and ``effects`` (see `AnswerGuard`).
     """
-    if (call := model_call.get()) is not None:
+    if (call := current_requested_call.get()) is not None:
         call.used.setdefault(kind, []).append(value)
     return value
 
 
 @dataclass
-class _NodeCall:
+class _Invocation:
     """One actual invocation of a tool or ``@task`` inside a node.
 
     Attributes:
@@ -161,31 +161,31 @@ class _NodeCall:
     """
 
     name: str
-    outer: _NodeCall | None
+    outer: _Invocation | None
     id: str | None
     task: str
     has_failed: bool = False
     ended: Future[None] = field(default_factory=Future)
 
 
-_call: ContextVar[_NodeCall | None] = ContextVar("osprotocol_langchain_call", default=None)
+_current_invocation: ContextVar[_Invocation | None] = ContextVar("osprotocol_langchain_call", default=None)
 
 
-def _running_call() -> _NodeCall | None:
+def _running_invocation() -> _Invocation | None:
     """Return the innermost invocation that is still running in this context, or None."""
-    call = _call.get()
-    # `_call` is never reset, because LangChain may report the end of a tool in another context.
+    call = _current_invocation.get()
+    # `_current_invocation` is never reset, because LangChain may report the end of a tool in another context.
     while call is not None and call.ended.done():
         call = call.outer
     return call
 
 
-def caller() -> str:
+def running_call_name() -> str:
     """Return the name of the tool or task call that is running in this context, or "" in a node's own code."""
-    return "" if (call := _running_call()) is None else call.name
+    return "" if (call := _running_invocation()) is None else call.name
 
 
-class Calls(BaseCallbackHandler):
+class NodeCalls(BaseCallbackHandler):
     """Names the calls in one execution of a node by their tool, their arguments and their number among equal calls.
 
     Inside `keyed`, LangChain reports the start and end of every tool to this callback handler.
@@ -193,11 +193,11 @@ class Calls(BaseCallbackHandler):
     Args:
         visit: the visit that the execution belongs to.
         task_by_name: for each call that an earlier execution made in an inner graph, the id of its task. That graph
-            does not repeat finished tasks, so an equal call of another task must not take the same name. `keep` adds to
-            this dict.
+            does not repeat finished tasks, so an equal call of another task must not take the same name.
+            `reserve_names` adds to this dict.
 
     Attributes:
-        by_place: the calls that models have requested from a `ToolNode`. `tools.py` adds them.
+        requested_by_record_id: the calls that models have requested from a `ToolNode`. `tools.py` adds them.
         running: the tools that have started and not ended, by LangChain's run id.
     """
 
@@ -207,13 +207,13 @@ class Calls(BaseCallbackHandler):
 
     def __init__(self, visit: Visit, task_by_name: dict[str, str]) -> None:
         self.visit, self._task_by_name = visit, task_by_name
-        self._by_name: dict[str, _NodeCall] = {}
-        self.by_place: dict[str, ModelCall] = {}
-        self.running: dict[UUID, _NodeCall] = {}
+        self._by_name: dict[str, _Invocation] = {}
+        self.requested_by_record_id: dict[str, RequestedCall] = {}
+        self.running: dict[UUID, _Invocation] = {}
         self._lock = threading.Lock()
 
     def _note_effect(self) -> None:
-        note("effects", 1)
+        note_for_call("effects", 1)
         self.visit.guard.note_effect()
 
     @contextmanager
@@ -223,34 +223,37 @@ class Calls(BaseCallbackHandler):
 
         def find_key() -> str:
             self._note_effect()
-            key_readers.add(name := caller())
-            if visit.is_old and len(key_readers) > 1:
+            key_readers.add(name := running_call_name())
+            if visit.is_from_old_release and len(key_readers) > 1:
                 text = f"the calls in {step.name!r} share one idempotency key, since release 0.2.0 began that node"
                 warn(f"{text}; check that each had its effect", in_steps=True)
-            return f"{visit.key}:{name}" if name and not visit.is_old else str(visit.key)
+            return f"{visit.key}:{name}" if name and not visit.is_from_old_release else str(visit.key)
 
         step.use_keys(find_key)
-        with setting(_calls, self), setting(_call, None):
+        with setting(_current_calls, self), setting(_current_invocation, None):
             yield
 
-    def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _NodeCall:
+    def name_call(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _Invocation:
         """Assign a name to a call that is about to start, and return the call.
 
         The name is a digest of the enclosing call, the tool, the arguments and the lowest free number. So two calls of
         ``pay(7)`` get the numbers 0 and 1 in every execution. A retry reuses the name, and thus the key, of the call
-        that it repeats. `id` and `task` are as in `_NodeCall`.
+        that it repeats. `id` and `task` are as in `_Invocation`.
         """
         self._note_effect()
         # `owner` is the requested call that this invocation directly belongs to, if any. If it is for the same tool,
         # this invocation is one of its tries.
-        call_digest, owner = digest_of([caller(), tool, arguments]), None if caller() else model_call.get()
-        is_try = owner is not None and owner.asked["name"] == tool
+        call_digest, owner = (
+            digest_of([running_call_name(), tool, arguments]),
+            None if running_call_name() else current_requested_call.get(),
+        )
+        is_try = owner is not None and owner.tool_call["name"] == tool
 
         def is_free(name: str) -> bool:
             # The name may belong to another requested call, even to a finished one that this execution skips.
             if any(
                 name in other_call.record.fields.get("keys", ())
-                for other_call in self.by_place.values()
+                for other_call in self.requested_by_record_id.values()
                 if other_call is not owner
             ):
                 return False
@@ -262,8 +265,8 @@ class Calls(BaseCallbackHandler):
         with self._lock:
             name = next(filter(is_free, (digest_of_text(f"{call_digest} {number}") for number in count())))
             # A record for a name that is new in this execution means that the tool finished in an earlier one.
-            is_repeated = name not in self._by_name and self.visit.record(name).fields
-            call = self._by_name[name] = _NodeCall(name, _running_call(), id, task)
+            is_repeated = name not in self._by_name and self.visit.call_record(name).fields
+            call = self._by_name[name] = _Invocation(name, _running_invocation(), id, task)
             if owner is not None:
                 owner.record.update(keys=sorted({name, *owner.record.fields.get("keys", ())}))
         if is_repeated:
@@ -271,50 +274,50 @@ class Calls(BaseCallbackHandler):
             warn(f"{text}; use the idempotency key, or make a ToolNode a node of its own", in_steps=True)
         return call
 
-    def number(self, kind: str, counter: Callable[[], int], skip: Callable[[], Any] = list) -> int:
+    def next_number(self, kind: str, counter: Callable[[], int], skip: Callable[[], Any] = list) -> int:
         """Return the next number from `counter` for a task or subgraph, passing over numbers that calls have used.
 
         Results of tasks and subgraphs are found by number, so reusing the number of a skipped call would return that
         call's result. `kind` is ``tasks`` or ``graphs``. `skip` is called for each number that is passed over.
         """
-        taken = {number for call in self.by_place.values() for number in call.used.get(kind, ())}
+        taken = {number for call in self.requested_by_record_id.values() for number in call.used.get(kind, ())}
         while (number := counter()) in taken:
             skip()
-        return int(note(kind, number))
+        return int(note_for_call(kind, number))
 
-    def enter(self, call: _NodeCall) -> None:
+    def enter(self, call: _Invocation) -> None:
         """Make a call the running call of this context."""
-        _call.set(call)
+        _current_invocation.set(call)
 
-    def keep(self, tasks: Collection[str]) -> None:
+    def reserve_names(self, tasks: Collection[str]) -> None:
         """Reserve the names of the calls that these LangGraph tasks have made, for the node's next execution."""
         with self._lock:
             self._task_by_name |= {name: call.task for name, call in self._by_name.items() if call.task in tasks}
 
-    def finished(self) -> list[str]:
-        """Return the `ModelCall.place` of each finished call whose id is unique.
+    def finished_record_ids(self) -> list[str]:
+        """Return the `RequestedCall.record_id` of each finished call whose id is unique.
 
         If the graph is cancelled, `stopping.py` matches results to calls by id, which would be ambiguous for the
         others.
         """
-        ids = [call.asked["id"] for call in self.by_place.values()]
+        ids = [call.tool_call["id"] for call in self.requested_by_record_id.values()]
         return [
             record_id
-            for record_id, call in self.by_place.items()
-            if call.is_finished and ids.count(call.asked["id"]) == 1
+            for record_id, call in self.requested_by_record_id.items()
+            if call.is_finished and ids.count(call.tool_call["id"]) == 1
         ]
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
         # A checkpoint namespace ends in ``:<task id>``.
         task = kwargs["metadata"].get("langgraph_checkpoint_ns", "").rpartition(":")[2]
         arguments = input_str if kwargs.get("inputs") is None else kwargs["inputs"]
-        self.running[run_id] = self.claim(serialized["name"], arguments, kwargs.get("tool_call_id"), task)
+        self.running[run_id] = self.name_call(serialized["name"], arguments, kwargs.get("tool_call_id"), task)
         self.enter(self.running[run_id])
 
     def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
-        record = self.visit.record(self.running[run_id].name)
+        record = self.visit.call_record(self.running[run_id].name)
         # A requested call commits its result next, which makes this update durable too.
-        (record.update if model_call.get() else record.commit)(finished=True)
+        (record.update if current_requested_call.get() else record.commit)(finished=True)
         self.running.pop(run_id).ended.set_result(None)
 
     def on_tool_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
@@ -322,12 +325,12 @@ class Calls(BaseCallbackHandler):
         self.running.pop(run_id).ended.set_result(None)
 
 
-_calls: ContextVar[Calls | None] = ContextVar("osprotocol_langchain_calls", default=None)
+_current_calls: ContextVar[NodeCalls | None] = ContextVar("osprotocol_langchain_calls", default=None)
 # LangChain adds the handler in this variable, if there is one, to the callbacks of everything that starts.
-register_configure_hook(_calls, inheritable=False)
+register_configure_hook(_current_calls, inheritable=False)
 
 
-async def with_all_tools(node: Awaitable[Any], task: str | None = None) -> Any:
+async def joining_tools(node: Awaitable[Any], task: str | None = None) -> Any:
     """Await a node. If a tool interrupts it, wait for the other running tools before raising the interrupt.
 
     A node runs its tools with `asyncio.gather`, which raises at the first interrupt and leaves the others running. With
@@ -336,7 +339,7 @@ async def with_all_tools(node: Awaitable[Any], task: str | None = None) -> Any:
     try:
         return await node
     except GraphInterrupt:
-        running = [] if (calls := _calls.get()) is None else list(calls.running.values())
+        running = [] if (calls := _current_calls.get()) is None else list(calls.running.values())
         if ends := [asyncio.wrap_future(call.ended) for call in running if task in (None, call.task)]:
-            await asyncio.wait(ends, timeout=_JOIN_S)
+            await asyncio.wait(ends, timeout=_TOOL_WAIT_TIMEOUT_S)
         raise

@@ -17,7 +17,7 @@ from langchain_core.runnables import RunnableConfig
 from langchain_core.tracers.context import register_configure_hook
 
 from osprotocol.agents._hosted import setting
-from osprotocol.agents._langgraph.savers import is_on
+from osprotocol.agents._langgraph.savers import is_on_loop
 
 
 class _NodeGuard(BaseCallbackHandler):
@@ -33,7 +33,7 @@ class _NodeGuard(BaseCallbackHandler):
 
     def on_chain_start(self, serialized: Any, inputs: Any, **kwargs: Any) -> None:
         # The cancel has reached the code on the event loop, so whatever still runs there was shielded on purpose.
-        if not self.is_cancelled or is_on(self._loop):
+        if not self.is_cancelled or is_on_loop(self._loop):
             return
         node = (kwargs.get("metadata") or {}).get("langgraph_node")
         # Runnables inside a node inherit its metadata, but only the node itself also has its name.

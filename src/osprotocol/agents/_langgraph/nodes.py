@@ -1,7 +1,7 @@
 """Makes a copy of a LangGraph graph in which every node, conditional edge and ``@task`` runs as a step.
 
-`run_graph` calls `Rewriter.graph` and runs the copy, so the user's graph stays unchanged. LangGraph still does the
-scheduling, and `NodeStep` in `steps.py` executes or replays each piece of user code.
+`run_graph` calls `GraphRewriter.rewrite` and runs the copy, so the user's graph stays unchanged. LangGraph still does
+the scheduling, and `NodeStep` in `steps.py` executes or replays each piece of user code.
 
 In a compiled graph, a node's ``bound`` is the runnable with the user's code, and its ``writers`` run afterward to apply
 the update and follow the edges. An *entrypoint* is a graph of LangGraph's functional API: one function that calls
@@ -31,18 +31,18 @@ from langgraph.pregel import Pregel
 from osprotocol.agents._hosted import StepSettings, as_step, is_hosted, is_replaying, setting, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.answers import Answers
-from osprotocol.agents._langgraph.config import CALL, intercepting, options_of, using
+from osprotocol.agents._langgraph.config import CALL, checked_configurable, intercepting_graphs, overriding_config
 from osprotocol.agents._langgraph.durable_agents import agent_of, tool_node_of
 from osprotocol.agents._langgraph.functions import function_of
 from osprotocol.agents._langgraph.handover import AgentTools
 from osprotocol.agents._langgraph.retries import without_delays
-from osprotocol.agents._langgraph.savers import is_on
+from osprotocol.agents._langgraph.savers import is_on_loop
 from osprotocol.agents._langgraph.sending import GraphTranscript
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
-from osprotocol.agents._langgraph.steps import GraphRun, Invoke, NodeStep, above, as_async, place_of
+from osprotocol.agents._langgraph.steps import GraphRun, Invoke, NodeStep, as_async, location_of, parent_location
 from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.tools import node_tools
-from osprotocol.agents._langgraph.values import GraphValues
+from osprotocol.agents._langgraph.values import GraphCodec
 from osprotocol.agents._limit_keys import UserCall
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -88,22 +88,22 @@ def _with_records(node: Any) -> Any:
     return list(map(_with_records, node)) if isinstance(node, list | tuple) else node
 
 
-class Rewriter:
+class GraphRewriter:
     """Copies a graph and its subgraphs, and collects facts about them for `run_graph`.
 
     Attributes:
-        names: the step names of the nodes and edges copied so far. Tasks are missing, since their names are only known
-            when they are called.
+        step_names: the step names of the nodes and edges copied so far. Tasks are missing, since their names are only
+            known when they are called.
         has_entrypoint: whether any of the graphs is an entrypoint.
         has_breakpoints: whether any of the graphs is compiled to stop before or after a node.
     """
 
     def __init__(self, run: GraphRun) -> None:
         self._run = run
-        self.names: set[str] = set()
+        self.step_names: set[str] = set()
         self.has_entrypoint = self.has_breakpoints = False
 
-    def graph(self, graph: Graph, prefix: str = "", outer_keys: frozenset[str] = frozenset()) -> Graph:
+    def rewrite(self, graph: Graph, prefix: str = "", outer_keys: frozenset[str] = frozenset()) -> Graph:
         """Return the durable copy of a graph.
 
         Args:
@@ -113,39 +113,43 @@ class Rewriter:
         """
         self.has_breakpoints |= bool(graph.interrupt_before_nodes or graph.interrupt_after_nodes)
         message_state_keys = outer_keys | message_keys(graph)
-        nodes = {name: self._node(graph, name, prefix, message_state_keys) for name in graph.nodes}
+        nodes = {name: self._rewrite_node(graph, name, prefix, message_state_keys) for name in graph.nodes}
         store, cache = graph.store and StepStore(graph.store), graph.cache and _StepCache(graph.cache)
         return graph.copy({"nodes": nodes, "store": store, "cache": cache})
 
-    def _node(self, graph: Graph, name: str, prefix: str, message_state_keys: frozenset[str]) -> Any:
+    def _rewrite_node(self, graph: Graph, name: str, prefix: str, message_state_keys: frozenset[str]) -> Any:
         """Return a copy of the node `name` whose code and conditional edges run as steps."""
         node, full_name = graph.nodes[name], prefix + name
         edge_numbers = count(1)
         changes: dict[str, Any] = {
-            "writers": [self._edge(writer, full_name, edge_numbers, message_state_keys) for writer in node.writers]
+            "writers": [
+                self._rewrite_edge(writer, full_name, edge_numbers, message_state_keys) for writer in node.writers
+            ]
         }
         invoke: Invoke
         if name == START:
             return node.copy(changes)
         if isinstance(node.bound, Pregel):
-            subgraph = self.graph(node.bound, f"{full_name}.", message_state_keys)
+            subgraph = self.rewrite(node.bound, f"{full_name}.", message_state_keys)
             return node.copy(
-                {**changes, "bound": _Async(partial(_nested, subgraph), subgraph), "subgraphs": [subgraph]}
+                {**changes, "bound": _Async(partial(_run_subgraph, subgraph), subgraph), "subgraphs": [subgraph]}
             )
         if _is_entrypoint(graph):
             self.has_entrypoint = True
-            invoke = partial(self._entrypoint, node.bound, prefix)
+            invoke = partial(self._run_entrypoint, node.bound, prefix)
         else:
-            self.names.add(full_name)
+            self.step_names.add(full_name)
             # The durable delay (`retries.py`) is waited out inside the next try, so it would count toward the node's
             # timeout. A node with a timeout therefore keeps LangGraph's own delays.
             policies = () if node.timeout else node.retry_policy or graph.retry_policy
             changes |= {"retry_policy": without_delays(policies)} if policies else {}
-            invoke = self._in_steps(graph, name, prefix, partial(self._step, full_name, message_state_keys, policies))
+            invoke = self._node_invoker(
+                graph, name, prefix, partial(self._run_step, full_name, message_state_keys, policies)
+            )
         return node.copy({**changes, "bound": _Async(invoke)})
 
-    def _in_steps(self, graph: Graph, name: str, prefix: str, step: Callable[..., Awaitable[Any]]) -> Invoke:
-        """Return the function that runs an ordinary node through `step`, which is a partial of `_step`.
+    def _node_invoker(self, graph: Graph, name: str, prefix: str, step: Callable[..., Awaitable[Any]]) -> Invoke:
+        """Return the function that runs an ordinary node through `step`, which is a partial of `_run_step`.
 
         If the graph is an agent with `Durable`, that middleware's options apply to its model and tool nodes.
         """
@@ -168,7 +172,7 @@ class Rewriter:
         """
         loop, inner_prefix = asyncio.get_running_loop(), f"{prefix}{tool}."
         at_most_once = frozenset([f"{inner_prefix}tools"] if f"{prefix}tools" in self._run.at_most_once else [])
-        silent_rewriter = Rewriter(replace(self._run, at_most_once=at_most_once, transcript=GraphTranscript()))
+        silent_rewriter = GraphRewriter(replace(self._run, at_most_once=at_most_once, transcript=GraphTranscript()))
 
         def call(name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any) -> Any:
             makes_own_steps = agent_of(graph) is not None and "tools" in graph.nodes and tool_node_of(graph) is None
@@ -178,9 +182,11 @@ class Rewriter:
                 return method(graph, *args, **options)
             return silent_rewriter._call_graph(loop, inner_prefix, name, method, graph, *args, **options)
 
-        return intercepting(call)
+        return intercepting_graphs(call)
 
-    def _edge(self, writer: Any, source: str, edge_numbers: Iterator[int], message_state_keys: frozenset[str]) -> Any:
+    def _rewrite_edge(
+        self, writer: Any, source: str, edge_numbers: Iterator[int], message_state_keys: frozenset[str]
+    ) -> Any:
         """Return a copy of a conditional edge's writer whose routing function is a step; other writers are unchanged.
 
         The steps are named ``<source>.route``, ``<source>.route2`` and so on. `edge_numbers` counts the conditional
@@ -196,14 +202,16 @@ class Rewriter:
         require_internal(isinstance(branch, tuple) and isinstance(path, Runnable), "langgraph", "the path of an edge")
         number = next(edge_numbers)  # Edges are numbered, because a deploy may rename the routing function.
         name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
-        self.names.add(name)
+        self.step_names.add(name)
         # An edge has None for its retry policies, since it is retried with its node.
-        in_step = _Async(partial(self._step, name, message_state_keys, None, path.ainvoke, function=function_of(path)))
+        in_step = _Async(
+            partial(self._run_step, name, message_state_keys, None, path.ainvoke, function=function_of(path))
+        )
         writer_copy = copy.copy(writer)
         writer_copy.afunc = getattr(branch._replace(path=in_step), route.__name__)
         return writer_copy
 
-    async def _step(
+    async def _run_step(
         self,
         name: str,
         message_state_keys: frozenset[str],
@@ -223,14 +231,14 @@ class Rewriter:
         step = NodeStep(self._run, name, invoke, state, config, message_state_keys)
         return await step.result(policies, settings or {}, tools, UserCall(name, function, (state,)))
 
-    async def _entrypoint(
+    async def _run_entrypoint(
         self, bound: Runnable[Any, Any], prefix: str, entrypoint_input: Any, config: RunnableConfig
     ) -> Any:
         """Run the function of an entrypoint as hosted code, and make a step of each ``@task`` that it calls.
 
         The function itself is not a step. A replay executes it again, just as LangGraph does after an interrupt.
         """
-        schedule = options_of(config)[CALL]
+        schedule = checked_configurable(config)[CALL]
 
         # LangGraph calls this in place of `schedule` whenever the entrypoint calls a task.
         def call(function: Any, arguments: Any, *, retry_policy: Any = None, **options: Any) -> Any:
@@ -249,10 +257,10 @@ class Rewriter:
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 
         with (
-            setting(above, place_of(config)),
-            using(config, {CALL: call}) as config_with_steps,
+            setting(parent_location, location_of(config)),
+            overriding_config(config, {CALL: call}) as config_with_steps,
             Answers(config_with_steps).matching() as task_config,
-            intercepting(partial(self._call_graph, asyncio.get_running_loop(), prefix)),
+            intercepting_graphs(partial(self._call_graph, asyncio.get_running_loop(), prefix)),
         ):
             return await bound.ainvoke(entrypoint_input, task_config)
 
@@ -267,17 +275,17 @@ class Rewriter:
         """
         if is_hosted() and not any(isinstance(node.bound, _Async) for node in graph.nodes.values()):
             if name == "astream":
-                return method(self.graph(graph, prefix), *args, **options)
-            if name == "invoke" and not is_on(loop):
-                coroutine = self.graph(graph, prefix).ainvoke(*args, **options)
+                return method(self.rewrite(graph, prefix), *args, **options)
+            if name == "invoke" and not is_on_loop(loop):
+                coroutine = self.rewrite(graph, prefix).ainvoke(*args, **options)
                 return asyncio.run_coroutine_threadsafe(coroutine, loop).result()
             warn("an entrypoint calls a graph in a way that is not durable; use ainvoke or astream, or a task")
         return method(graph, *args, **options)
 
 
-async def _nested(graph: Graph, state: Any, config: RunnableConfig) -> Any:
+async def _run_subgraph(graph: Graph, state: Any, config: RunnableConfig) -> Any:
     """Run the copy of a subgraph as a node, so that its steps are located below that node."""
-    with setting(above, location := place_of(config)):
+    with setting(parent_location, location := location_of(config)):
         return await graph.ainvoke(with_input_ids(state, message_keys(graph), location), config)
 
 
@@ -300,8 +308,8 @@ class _StepCache(BaseCache[Any]):
         if not is_hosted():
             return await self._cache.aget(keys)
         # A key is a pair of a namespace and a digest, and the namespace ends in the name of the node.
-        call = [above.get(), [key[0][-1] for key in keys]]
-        values = await as_step("cache.read", call, read, codec=GraphValues(), raises=(Exception,), content=keys)
+        call = [parent_location.get(), [key[0][-1] for key in keys]]
+        values = await as_step("cache.read", call, read, codec=GraphCodec(), raises=(Exception,), content=keys)
         return {key: value for key, value in zip(keys, values, strict=True) if value is not None}
 
     async def aset(self, pairs: Mapping[Any, Any]) -> None:

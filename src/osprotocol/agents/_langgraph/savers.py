@@ -2,7 +2,7 @@
 
 Such an inner graph inherits the outer graph's checkpointer, and needs its checkpoints to continue after an interrupt.
 But a replay skips the step, so the checkpoints would be missing. `NodeSaver` therefore notes every write. `steps.py`
-stores the result of `noted` with the step, and passes it to `repeat` on replay.
+stores the result of `writes_for_replay` with the step, and passes it to `replay_writes` on replay.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from typing import Any
 from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver
 
 from osprotocol._values.identity.copies import Copier
-from osprotocol.agents._langgraph.scratch import Scratch
-from osprotocol.agents._langgraph.threads import Questions, Thread, interrupts_in
+from osprotocol.agents._langgraph.scratch import ScratchSaver
+from osprotocol.agents._langgraph.threads import Questions, ThreadSaver, interrupts_in
 from osprotocol.errors import WorkflowDefinitionError
 
-_PLACE = ("checkpoint_ns", "checkpoint_id")
+_ADDRESS_KEYS = ("checkpoint_ns", "checkpoint_id")
 """The keys of ``configurable`` that identify a checkpoint within a thread."""
 
 
@@ -28,28 +28,28 @@ class NodeSaver(BaseCheckpointSaver[Any]):
     Attributes:
         questions: which question each answer to an interrupt belongs to; shared with the wrapped checkpointer.
         interrupt_ids: the ids of the interrupts at which graphs inside the step have stopped.
-        _noted: the writes, in a form that is stored. Each is ``["checkpoint", address, checkpoint, metadata,
+        _noted_writes: the writes, in a form that is stored. Each is ``["checkpoint", address, checkpoint, metadata,
             new_versions]`` or ``["writes", address, writes, task_id, task_path]``, where the address has the keys
-            `_PLACE`.
+            `_ADDRESS_KEYS`.
     """
 
     def __init__(self, saver: BaseCheckpointSaver[Any]) -> None:
         super().__init__(serde=saver.serde)
         self._saver = saver
-        self.questions = saver.questions if isinstance(saver, Scratch | Thread) else Questions()
+        self.questions = saver.questions if isinstance(saver, ScratchSaver | ThreadSaver) else Questions()
         self._loop = asyncio.get_running_loop()
-        self._noted: list[list[Any]] = []
+        self._noted_writes: list[list[Any]] = []
         self.interrupt_ids: set[str] = set()
 
-    def noted(self, *, is_finished: bool) -> list[list[Any]]:
+    def writes_for_replay(self, *, is_finished: bool) -> list[list[Any]]:
         """Return the writes that a replay needs. `is_finished` says whether the node has returned.
 
         An inner graph whose namespace contains a task id (``node:id``) ends with that task, so its writes are only
         needed while the node is unfinished.
         """
-        return [entry for entry in self._noted if not is_finished or ":" not in entry[1]["checkpoint_ns"]]
+        return [entry for entry in self._noted_writes if not is_finished or ":" not in entry[1]["checkpoint_ns"]]
 
-    async def repeat(self, noted: list[list[Any]], config: Any) -> None:
+    async def replay_writes(self, noted: list[list[Any]], config: Any) -> None:
         """Apply the writes that an earlier pass has noted, to the thread that `config` names."""
         for kind, address, *arguments in noted:
             if kind == "writes":
@@ -59,8 +59,8 @@ class NodeSaver(BaseCheckpointSaver[Any]):
             await write({"configurable": {"thread_id": config["configurable"].get("thread_id"), **address}}, *arguments)
 
     def _note(self, kind: str, config: Any, *arguments: Any) -> None:
-        address = {key: config["configurable"].get(key) for key in _PLACE}
-        self._noted.append([kind, address, *Copier().copy(arguments)])
+        address = {key: config["configurable"].get(key) for key in _ADDRESS_KEYS}
+        self._noted_writes.append([kind, address, *Copier().copy(arguments)])
 
     def get_next_version(self, current: Any, channel: None) -> Any:
         return self._saver.get_next_version(current, channel)
@@ -95,20 +95,20 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         await self._saver.aput_writes(config, writes, task_id, task_path)
 
     def get_tuple(self, config: Any) -> Any:
-        if is_on(self._loop):
-            return self._now(self.aget_tuple(config))
+        if is_on_loop(self._loop):
+            return self._run_without_waiting(self.aget_tuple(config))
         return asyncio.run_coroutine_threadsafe(self.aget_tuple(config), self._loop).result()
 
     def get_delta_channel_history(self, *, config: Any, channels: Sequence[str]) -> Any:
-        return self._now(self.aget_delta_channel_history(config=config, channels=channels))
+        return self._run_without_waiting(self.aget_delta_channel_history(config=config, channels=channels))
 
     def put(self, config: Any, *arguments: Any) -> Any:
-        return self._now(self.aput(config, *arguments))
+        return self._run_without_waiting(self.aput(config, *arguments))
 
     def put_writes(self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = "") -> None:
-        self._now(self.aput_writes(config, writes, task_id, task_path))
+        self._run_without_waiting(self.aput_writes(config, writes, task_id, task_path))
 
-    def _now(self, call: Coroutine[Any, Any, Any]) -> Any:
+    def _run_without_waiting(self, call: Coroutine[Any, Any, Any]) -> Any:
         """Run a coroutine to its end without an event loop, for a graph that is called synchronously.
 
         The caller may be blocking the loop, so waiting could deadlock. Writes never have to wait; a read that does
@@ -122,7 +122,7 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         raise WorkflowDefinitionError("graph.invoke", "blocks the async node that calls it; write await graph.ainvoke")
 
 
-def is_on(loop: asyncio.AbstractEventLoop) -> bool:
+def is_on_loop(loop: asyncio.AbstractEventLoop) -> bool:
     """Return whether the current thread is running this event loop."""
     try:
         return asyncio.get_running_loop() is loop

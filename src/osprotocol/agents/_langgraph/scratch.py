@@ -1,4 +1,4 @@
-"""`Scratch`: an in-memory checkpointer for one call of a graph that was compiled without one.
+"""`ScratchSaver`: an in-memory checkpointer for one call of a graph that was compiled without one.
 
 LangGraph can only continue after an interrupt if it has a checkpointer, so the adapters supply this one. Nothing in it
 is durable: a replay runs the graph again and rebuilds the checkpoints from the recorded steps.
@@ -17,35 +17,35 @@ from typing import Any, NamedTuple
 from langgraph.types import Interrupt
 
 from osprotocol._values.state.list_cache import ListCache
-from osprotocol.agents._langgraph.threads import OwnSaver, Questions, interrupts_in
+from osprotocol.agents._langgraph.threads import Questions, TemporarySaver, interrupts_in
 
 
-class _Copy(NamedTuple):
-    """Marks a value that was already copied, so that `_Copies` stores it as it is."""
+class _AlreadyCopied(NamedTuple):
+    """Marks a value that was already copied, so that `_CopyingSerializer` stores it as it is."""
 
     value: Any
 
 
-class _Copies(NamedTuple):
+class _CopyingSerializer(NamedTuple):
     """A LangGraph serializer that only copies, since a graph without a checkpointer may hold any object."""
 
     copy: Callable[[Any], Any]
 
     def dumps_typed(self, value: Any) -> tuple[str, Any]:
-        return "object", value.value if isinstance(value, _Copy) else self.copy(value)
+        return "object", value.value if isinstance(value, _AlreadyCopied) else self.copy(value)
 
     def loads_typed(self, data: tuple[str, Any]) -> Any:
         return self.copy(data[1])
 
 
-def _copied(value: Any, depth: int = 3) -> Any:
+def _copy_containers(value: Any, depth: int = 3) -> Any:
     """Copy the outer `depth` levels of dicts and lists, which LangGraph keeps changing after it has saved them."""
     if depth and type(value) is dict:
-        return {key: _copied(element, depth - 1) for key, element in value.items()}
-    return [_copied(element, depth - 1) for element in value] if depth and type(value) is list else value
+        return {key: _copy_containers(element, depth - 1) for key, element in value.items()}
+    return [_copy_containers(element, depth - 1) for element in value] if depth and type(value) is list else value
 
 
-class Scratch(OwnSaver):
+class ScratchSaver(TemporarySaver):
     """Keeps the checkpoint at which one call of a graph has stopped.
 
     The call continues only from its newest checkpoint, so the data of earlier ones is dropped to save memory.
@@ -55,45 +55,47 @@ class Scratch(OwnSaver):
 
     Attributes:
         questions: which question each answer to an interrupt belongs to; `answers.py` reads it.
-        _interrupts: the interrupts of the outermost graph that have not been taken, by the path of their task.
-        _lists: for each channel, a cache that avoids copying the unchanged start of a long list again.
+        _interrupts_by_path: the interrupts of the outermost graph that have not been taken, by the path of their task.
+        _list_cache_by_channel: for each channel, a cache that avoids copying the unchanged start of a long list again.
         _versions: the newest stored version, by namespace and channel.
-        _subgraphs: the namespaces of subgraphs, by the id of each outer checkpoint that they run under.
+        _subgraphs_by_checkpoint: the namespaces of subgraphs, by the id of each outer checkpoint that they run under.
     """
 
-    def __init__(self, copy: Callable[[Any], Any] = _copied) -> None:
-        super().__init__(serde=_Copies(copy))
+    def __init__(self, copy: Callable[[Any], Any] = _copy_containers) -> None:
+        super().__init__(serde=_CopyingSerializer(copy))
         self.questions = Questions()
-        self._interrupts: dict[str, list[Interrupt]] = {}
-        self._lists: dict[str, ListCache] = defaultdict(lambda: ListCache(copy))
+        self._interrupts_by_path: dict[str, list[Interrupt]] = {}
+        self._list_cache_by_channel: dict[str, ListCache] = defaultdict(lambda: ListCache(copy))
         self._versions: dict[str, dict[str, Any]] = defaultdict(dict)
-        self._subgraphs: dict[str, set[str]] = defaultdict(set)
+        self._subgraphs_by_checkpoint: dict[str, set[str]] = defaultdict(set)
 
     def take_interrupts(self) -> list[tuple[str, Interrupt]]:
         """Return and forget the interrupts since the last call, as sorted ``(task path, interrupt)`` pairs."""
-        interrupts_by_path, self._interrupts = self._interrupts, {}
+        interrupts_by_path, self._interrupts_by_path = self._interrupts_by_path, {}
         return [
             (path, interrupt) for path, interrupts in sorted(interrupts_by_path.items()) for interrupt in interrupts
         ]
 
     def get_tuple(self, config: Any) -> Any:
-        return self.questions.note(super().get_tuple(_in_thread(config)))
+        return self.questions.note(super().get_tuple(_with_empty_thread_id(config)))
 
     def get_delta_channel_history(self, *, config: Any, channels: Sequence[str]) -> Any:
-        return super().get_delta_channel_history(config=_in_thread(config), channels=channels)
+        return super().get_delta_channel_history(config=_with_empty_thread_id(config), channels=channels)
 
     def put(self, config: Any, checkpoint: Any, metadata: Any, new_versions: Any) -> Any:
         values = dict(checkpoint["channel_values"])
         for channel in new_versions:
             if type(values.get(channel)) is list:
-                values[channel] = _Copy(self._lists[channel].convert(values[channel]))
-        saved = super().put(_in_thread(config), {**checkpoint, "channel_values": values}, metadata, new_versions)
+                values[channel] = _AlreadyCopied(self._list_cache_by_channel[channel].convert(values[channel]))
+        saved = super().put(
+            _with_empty_thread_id(config), {**checkpoint, "channel_values": values}, metadata, new_versions
+        )
         namespace, previous_id = config["configurable"]["checkpoint_ns"], config["configurable"].get("checkpoint_id")
         # A subgraph whose namespace contains a task id ends with that task. It can be dropped once the outer graph has
         # a newer checkpoint.
         if ":" in namespace:
             for outer_checkpoint_id in metadata.get("parents", {}).values():
-                self._subgraphs[outer_checkpoint_id].add(namespace)
+                self._subgraphs_by_checkpoint[outer_checkpoint_id].add(namespace)
         # Only the history of channels with a value in this checkpoint can be dropped. A delta channel has none, and
         # LangGraph rebuilds it from all earlier writes.
         channels_with_values = values.keys()
@@ -102,7 +104,7 @@ class Scratch(OwnSaver):
         )
         if previous_id != checkpoint["id"]:
             self._drop_writes(namespace, previous_id, channels_with_values)
-            for finished_namespace in self._subgraphs.pop(previous_id, ()):
+            for finished_namespace in self._subgraphs_by_checkpoint.pop(previous_id, ()):
                 self._drop_namespace(finished_namespace)
         return saved
 
@@ -130,10 +132,10 @@ class Scratch(OwnSaver):
     def put_writes(self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = "") -> None:
         # Only the outermost graph has an empty namespace. The interrupts of subgraphs propagate to it.
         if not config["configurable"].get("checkpoint_ns") and (interrupts := interrupts_in(writes)):
-            self._interrupts[task_path or task_id] = interrupts
-        super().put_writes(_in_thread(config), writes, task_id, task_path)
+            self._interrupts_by_path[task_path or task_id] = interrupts
+        super().put_writes(_with_empty_thread_id(config), writes, task_id, task_path)
 
 
-def _in_thread(config: Any) -> dict[str, Any]:
+def _with_empty_thread_id(config: Any) -> dict[str, Any]:
     """Return a config with the empty thread id, since `InMemorySaver` requires a thread."""
     return {**config, "configurable": {**config["configurable"], "thread_id": ""}}

@@ -4,8 +4,8 @@ A model's text is streamed at once as a *draft*. A later node, such as a guardra
 and the draft is then replaced. Tool results are instead held back until such *filters* have seen them, which is when a
 model reads them or the graph ends. An *answer* is an `AIMessage`.
 
-One `GraphTranscript` serves a whole call of a graph, and one `Sender` each execution of a node. `agents/_transcript.py`
-has the part that all adapters share.
+One `GraphTranscript` serves a whole call of a graph, and one `NodeSender` each execution of a node.
+`agents/_transcript.py` has the part that all adapters share.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from langgraph.types import Command
 
 from osprotocol.agents._calls import ModelToolCall
 from osprotocol.agents._hosted import warn
-from osprotocol.agents._langgraph.keys import model_call
+from osprotocol.agents._langgraph.keys import current_requested_call
 from osprotocol.agents._langgraph.stream_usage import would_lose_usage
 from osprotocol.agents._langgraph.timeouts import on_call_timeout
 from osprotocol.agents._streaming import Stream
-from osprotocol.agents._transcript import Draft, Said, Transcript
+from osprotocol.agents._transcript import Draft, StreamedMessage, Transcript
 from osprotocol.agents._usage import has_budget
 
 
@@ -40,46 +40,47 @@ def call_of(call: Any) -> ModelToolCall:
     return ModelToolCall(call.get("id"), call["name"], call["args"])
 
 
-def said_in(message: BaseMessage) -> Said:
+def said_in(message: BaseMessage) -> StreamedMessage:
     """Return the text and the tool calls of a message, which is what the stream shows of it."""
-    return Said(str(message.text), [*map(call_of, getattr(message, "tool_calls", ()))])
+    return StreamedMessage(str(message.text), [*map(call_of, getattr(message, "tool_calls", ()))])
 
 
 class GraphTranscript(Transcript):
     """The transcript of one call of a graph, in which later nodes may change any message.
 
     Attributes:
-        by_id: the draft of each answer that a model or node has returned, by message id.
-        results: the tool results that nodes have returned, and that are held back for filters.
-        _finished: the results of finished tool calls, which are sent only if the graph stops before their node returns.
+        draft_by_message_id: the draft of each answer that a model or node has returned, by message id.
+        held_results: the tool results that nodes have returned, and that are held back for filters.
+        _finished_results: the results of finished tool calls, which are sent only if the graph stops before their node
+            returns.
     """
 
     def __init__(self, stream: Stream = False) -> None:
         super().__init__(stream)
-        self.by_id: dict[str | None, Draft] = {}
-        self.results: list[ToolMessage] = []
-        self._finished: list[ToolMessage] = []
+        self.draft_by_message_id: dict[str | None, Draft] = {}
+        self.held_results: list[ToolMessage] = []
+        self._finished_results: list[ToolMessage] = []
 
     def note_finished(self, result: Any) -> None:
         """Remember the result of a finished tool call, in case its node never returns."""
-        self._finished += [
+        self._finished_results += [
             message for message in messages_in(result) if isinstance(message, ToolMessage) and self.stream
         ]
 
     def stop(self) -> None:
         """Send every known tool result, because the graph was cancelled or has failed."""
-        self.results += self._finished
+        self.held_results += self._finished_results
         self.flush()
 
     def add_result(self, result: ToolMessage, ref: tuple[str, str]) -> None:
-        """Hold back a tool result until the filters have seen it. See `Sender.settle` for `ref`."""
+        """Hold back a tool result until the filters have seen it. See `NodeSender.end_draft` for `ref`."""
         self.expect(ModelToolCall(result.tool_call_id, result.name or "", {}), ref)
-        self.results.append(result)
+        self.held_results.append(result)
 
     def replace_results(self, messages: Iterable[BaseMessage]) -> None:
         """Replace held-back results with a filter's versions of them, matched by tool call id."""
         by_call = {message.tool_call_id: message for message in messages if isinstance(message, ToolMessage)}
-        self.results = [by_call.get(result.tool_call_id, result) for result in self.results]
+        self.held_results = [by_call.get(result.tool_call_id, result) for result in self.held_results]
 
     def send_as_read(self, read: list[ToolMessage]) -> None:
         """Send the tool results that a model is about to read, in the form in which it reads them.
@@ -87,21 +88,21 @@ class GraphTranscript(Transcript):
         If they were held back longer, they could be matched to the model's next calls, which may reuse the same ids.
         """
         ids = {result.tool_call_id for result in read}
-        self.results = [result for result in self.results if result.tool_call_id not in ids]
+        self.held_results = [result for result in self.held_results if result.tool_call_id not in ids]
         self.send_results((result.tool_call_id, result.content) for result in read)
 
     def skip_results(self) -> None:
         """Drop the held-back results without sending them, and treat their calls as answered."""
-        while self.results:
-            self.skip_result(self.results.pop().tool_call_id)
+        while self.held_results:
+            self.skip_result(self.held_results.pop().tool_call_id)
 
     def flush(self) -> None:
         """Send the held-back results, once no filter can change them anymore."""
-        results, self.results, self._finished = self.results, [], []
+        results, self.held_results, self._finished_results = self.held_results, [], []
         self.send_results((result.tool_call_id, result.content) for result in results)
 
 
-class Sender(BaseCallbackHandler):
+class NodeSender(BaseCallbackHandler):
     """Streams the model output of one execution of a node, and reconciles the stream with the node's result.
 
     LangChain calls the ``on_*`` methods while this handler is in the variable `sender`. The caller then calls `settle`
@@ -114,9 +115,9 @@ class Sender(BaseCallbackHandler):
 
     Attributes:
         drafts: the drafts of the node's models that have not been matched to a returned message.
-        _earlier: the messages in the node's input.
+        _input_messages: the messages in the node's input.
         _depth: how deeply the node's graph is nested.
-        _by_run: the draft of each model call, by LangChain's run id.
+        _draft_by_run_id: the draft of each model call, by LangChain's run id.
     """
 
     run_inline = True
@@ -124,8 +125,8 @@ class Sender(BaseCallbackHandler):
     def __init__(self, transcript: GraphTranscript, state: Any = None, *, is_step: bool = False) -> None:
         self.transcript, self.is_step = transcript, is_step
         self.drafts: list[Draft] = []
-        self._earlier, self._depth = [*messages_in(state)], _depth()
-        self._by_run: dict[UUID, Draft] = {}
+        self._input_messages, self._depth = [*messages_in(state)], _graph_depth()
+        self._draft_by_run_id: dict[UUID, Draft] = {}
         # LangChain makes a model stream its tokens only if a handler has these two methods.
         self.tap_output_aiter: Any = _untapped
         self.tap_output_iter: Any = _untapped
@@ -136,7 +137,7 @@ class Sender(BaseCallbackHandler):
 
         LangGraph's own stream omits such a graph too, and a filter may still hide the tool's result.
         """
-        return self.is_step and model_call.get() is not None and _depth() > self._depth
+        return self.is_step and current_requested_call.get() is not None and _graph_depth() > self._depth
 
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
         # This comes first, because this handler makes even an ignored model stream.
@@ -158,10 +159,10 @@ class Sender(BaseCallbackHandler):
 
     def _draft(self, run_id: UUID) -> Draft:
         """Return the draft of a model call, creating it on first use. The draft is withdrawn if the call times out."""
-        if run_id not in self._by_run:
-            self._by_run[run_id] = self.transcript.draft(into=self.drafts)
-            on_call_timeout(partial(self.transcript.fail, self._by_run[run_id]))
-        return self._by_run[run_id]
+        if run_id not in self._draft_by_run_id:
+            self._draft_by_run_id[run_id] = self.transcript.draft(into=self.drafts)
+            on_call_timeout(partial(self.transcript.fail, self._draft_by_run_id[run_id]))
+        return self._draft_by_run_id[run_id]
 
     def on_llm_new_token(self, token: Any, *, chunk: Any = None, run_id: UUID, tags: Any = None, **kwargs: Any) -> None:
         if (text := token if chunk is None else chunk.text) and TAG_NOSTREAM not in (tags or ()):
@@ -174,8 +175,8 @@ class Sender(BaseCallbackHandler):
             self.transcript.revise(draft, said_in(getattr(first, "message", None) or AIMessage(first.text)))
 
     def on_llm_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
-        if run_id in self._by_run and isinstance(error, Exception):
-            self.transcript.fail(self._by_run[run_id])
+        if run_id in self._draft_by_run_id and isinstance(error, Exception):
+            self.transcript.fail(self._draft_by_run_id[run_id])
 
     def settle(self, update: Any, ref: tuple[str, str], *, is_sent: bool = False) -> None:
         """Make the stream match the messages that the node has returned or has changed in place.
@@ -187,7 +188,7 @@ class Sender(BaseCallbackHandler):
             is_sent: whether an earlier pass has already sent everything, so that only the transcript needs updating.
         """
         returned = [*messages_in(update)]
-        received_ids = {_identity_of(message) for message in self._earlier}
+        received_ids = {_identity_of(message) for message in self._input_messages}
         self._revise_answers(returned, is_sent=is_sent)
         self._remove_answers(returned, is_sent=is_sent)
         self.transcript.replace_results(message for message in returned if message.id in received_ids)
@@ -196,23 +197,23 @@ class Sender(BaseCallbackHandler):
 
     def _revise_answers(self, returned: list[BaseMessage], *, is_sent: bool) -> None:
         """Revise the drafts of the returned answers, and of the newest earlier one, which may have changed in place."""
-        drafts = self.transcript.by_id
-        answers = _answers_in(self._earlier)[-1:] + _answers_in(returned)
+        drafts = self.transcript.draft_by_message_id
+        answers = _answers_in(self._input_messages)[-1:] + _answers_in(returned)
         latest_by_id = {answer.id: answer for answer in answers if answer.id in drafts}
         for answer in latest_by_id.values():
             self.transcript.revise(drafts[answer.id], said_in(answer), is_sent=is_sent)
 
     def _remove_answers(self, returned: list[BaseMessage], *, is_sent: bool) -> None:
         """Withdraw the newest message from the stream if the node has returned a `RemoveMessage` for it."""
-        drafts = self.transcript.by_id
+        drafts = self.transcript.draft_by_message_id
         for message in returned:
             is_taken_back = isinstance(message, RemoveMessage) and self._is_newest(message.id)
             if is_taken_back and message.id in drafts:
-                self.transcript.revise(drafts.pop(message.id), Said(), is_sent=is_sent)
+                self.transcript.revise(drafts.pop(message.id), StreamedMessage(), is_sent=is_sent)
 
     def _add_messages(self, added: list[BaseMessage], ref: tuple[str, str], *, is_sent: bool) -> None:
         """Show the new answers among the added messages, and hold back the new tool results."""
-        new = [message for message in added if message.id not in self.transcript.by_id]
+        new = [message for message in added if message.id not in self.transcript.draft_by_message_id]
         for message in new:
             if isinstance(message, AIMessage):
                 self._add_answer(message, ref, is_sent=is_sent)
@@ -226,7 +227,7 @@ class Sender(BaseCallbackHandler):
 
         Removing an older message only shortens the prompt, and does not take that message back.
         """
-        return bool(self._earlier) and self._earlier[-1].id == id
+        return bool(self._input_messages) and self._input_messages[-1].id == id
 
     def _add_answer(self, message: AIMessage, ref: tuple[str, str], *, is_sent: bool) -> None:
         """Show a new answer, reusing a draft with the same content, or else the last draft, or else a new one."""
@@ -240,15 +241,15 @@ class Sender(BaseCallbackHandler):
         self.drafts.remove(draft)
         transcript.revise(draft, said, is_sent=is_sent)
         if message.id is not None:
-            transcript.by_id[message.id] = draft
+            transcript.draft_by_message_id[message.id] = draft
 
     def withdraw(self, *, with_last: bool = False) -> None:
         """Withdraw the drafts that did not become part of the conversation.
 
         With `with_last`, also withdraw the last message of the node's input, which the node has rejected by raising.
         """
-        if with_last and self._earlier and self._earlier[-1].id in self.transcript.by_id:
-            self.drafts.append(self.transcript.by_id.pop(self._earlier[-1].id))
+        if with_last and self._input_messages and self._input_messages[-1].id in self.transcript.draft_by_message_id:
+            self.drafts.append(self.transcript.draft_by_message_id.pop(self._input_messages[-1].id))
         while self.drafts:
             self.transcript.fail(self.drafts.pop())
 
@@ -265,7 +266,7 @@ def _answers_in(messages: list[BaseMessage]) -> list[AIMessage]:
     return [message for message in messages if isinstance(message, AIMessage)]
 
 
-def _depth() -> int:
+def _graph_depth() -> int:
     """Return how many graphs enclose the graph of the current task. A namespace has one ``|`` for each."""
     config = var_child_runnable_config.get() or {}
     return str(config.get("metadata", {}).get("langgraph_checkpoint_ns")).count("|")
@@ -288,8 +289,8 @@ def messages_in(value: Any, depth: int = 4) -> Iterator[BaseMessage]:
             yield from messages_in(element, depth - 1)
 
 
-node_sender: ContextVar[Sender | None] = ContextVar("osprotocol_langchain_node_sender", default=None)
+node_sender: ContextVar[NodeSender | None] = ContextVar("osprotocol_langchain_node_sender", default=None)
 """The sender of the agent node that is running. It gets events only from models that are set to stream."""
-sender: ContextVar[Sender | None] = ContextVar("osprotocol_langchain_sender", default=None)
+sender: ContextVar[NodeSender | None] = ContextVar("osprotocol_langchain_sender", default=None)
 """The sender that LangChain adds to the callbacks of everything that starts in this context."""
 register_configure_hook(sender, inheritable=False)

@@ -3,8 +3,8 @@
 LangGraph gives a random id to each message that has none, and later nodes may refer to a message by id. A replay would
 produce other ids, so `with_input_ids` and `with_message_ids` assign them first, where they are recorded.
 
-Nodes also often return objects that they were given, such as the whole conversation. `without_state` replaces those
-with references so that they are not stored again, and `with_state` resolves the references.
+Nodes also often return objects that they were given, such as the whole conversation. `with_state_references` replaces
+those with references so that they are not stored again, and `resolve_state_references` resolves the references.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from osprotocol.agents._internals import require_internal
 
 _FROM_STATE = "$state"
 """The key of a stored reference: ``{"$state": [key]}`` for a value of the state, or ``[key, index]`` for a message."""
-_DEPTH = 6
-"""How deep `_mapped` descends. This is enough to get from a list of commands to a message in a `Send`."""
+_MAX_DEPTH = 6
+"""How deep `_map_nested` descends. This is enough to get from a list of commands to a message in a `Send`."""
 
 
 def parts_of_state(state: Any) -> dict[str, Any]:
@@ -89,7 +89,7 @@ def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
     return _with_ids(update, keys, lambda id: id or random_uuid(), copies=False)
 
 
-def identify_messages_in(state: Any, keys: frozenset[str]) -> None:
+def assign_message_ids(state: Any, keys: frozenset[str]) -> None:
     """Assign ids to the messages that a node has added to its state in place."""
     parts = parts_of_state(state)
     with_message_ids(state, frozenset(key for key in keys if not _all_have_ids(parts.get(key))))
@@ -138,7 +138,7 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
     return in_update(update) if keys else update
 
 
-def without_state(result: Any, state: Any) -> Any:
+def with_state_references(result: Any, state: Any) -> Any:
     """Return a node's result with references in place of the values and messages of its input state."""
     parts = parts_of_state(state)
     # Objects are recognized by identity. Atoms and tuples are left out, since Python shares them between unrelated
@@ -159,11 +159,11 @@ def without_state(result: Any, state: Any) -> Any:
                 return {_FROM_STATE: [key, index]}
         return value
 
-    return _mapped(result, referred)
+    return _map_nested(result, referred)
 
 
-def with_state(result: Any, state: Any) -> Any:
-    """Resolve the references that `without_state` has put into a result."""
+def resolve_state_references(result: Any, state: Any) -> Any:
+    """Resolve the references that `with_state_references` has put into a result."""
     parts = parts_of_state(state)
 
     def resolve(value: Any) -> Any:
@@ -172,7 +172,7 @@ def with_state(result: Any, state: Any) -> Any:
         key, *indexes = value[_FROM_STATE]
         return parts[key][indexes[0]] if indexes else parts[key]
 
-    return _mapped(result, resolve)
+    return _map_nested(result, resolve)
 
 
 def digest_of(value: Any, *, as_shown: bool = False) -> str:
@@ -186,18 +186,18 @@ def digest_of(value: Any, *, as_shown: bool = False) -> str:
             return part.model_copy(update={"id": None})
         return re.sub(r" at 0x\w+", "", repr(part)) if as_shown and kind_of(part) in LIVE_KINDS else part
 
-    return digest_of_data(_mapped(value, stable))
+    return digest_of_data(_map_nested(value, stable))
 
 
-def _mapped(value: Any, change: Callable[[Any], Any], depth: int = 0) -> Any:
+def _map_nested(value: Any, change: Callable[[Any], Any], depth: int = 0) -> Any:
     """Return a copy of nested containers, commands and sends with `change` applied from the top down.
 
     If `change` returns another object for a value, that replaces the value and is not searched further.
     """
     changed = change(value)
-    if changed is not value or depth > _DEPTH:
+    if changed is not value or depth > _MAX_DEPTH:
         return changed
-    map_child = partial(_mapped, change=change, depth=depth + 1)
+    map_child = partial(_map_nested, change=change, depth=depth + 1)
     if type(value) is dict:
         return {key: map_child(element) for key, element in value.items()}
     if type(value) in (list, tuple):

@@ -30,27 +30,35 @@ from langgraph.types import Interrupt, RetryPolicy, interrupt
 from osprotocol._definition.options import timeout_of
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn, with_declared
+from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn, with_declared_options
 from osprotocol.agents._langgraph.answers import Answers
-from osprotocol.agents._langgraph.config import CALL, SCRATCHPAD, SEND, options_of, own_options, own_writes, using
-from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
+from osprotocol.agents._langgraph.config import (
+    CALL,
+    SCRATCHPAD,
+    SEND,
+    checked_configurable,
+    overriding_config,
+    state_writes,
+    user_configurable,
+)
+from osprotocol.agents._langgraph.keys import NodeCalls, Visit, joining_tools, note_for_call
 from osprotocol.agents._langgraph.nested_nodes import stopping_nested_nodes, with_node_guard
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
-from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, sender
+from osprotocol.agents._langgraph.sending import GraphTranscript, NodeSender, sender
 from osprotocol.agents._langgraph.state import (
-    identify_messages_in,
+    assign_message_ids,
     parts_of_state,
+    resolve_state_references,
     with_message_ids,
-    with_state,
-    without_state,
+    with_state_references,
 )
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.timeouts import timing_calls
 from osprotocol.agents._langgraph.tools import NodeTools, node_tools, state_for_tools
 from osprotocol.agents._langgraph.usage import metering
-from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._langgraph.values import EffectsCodec, GraphCodec
 from osprotocol.agents._limit_keys import UserCall
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
@@ -60,29 +68,32 @@ from osprotocol.protocol.timeout import Timeout
 Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
 # The stored result of a step has exactly one of these keys, which says how the code ended.
 _UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
-_VALUES = GraphValues()
+_VALUES = GraphCodec()
 
-above: ContextVar[str] = ContextVar("osprotocol_langgraph_above", default="")
-"""The location (see `place_of`) of the node whose subgraph or tasks are running; empty in the outermost graph."""
+parent_location: ContextVar[str] = ContextVar("osprotocol_langgraph_above", default="")
+"""The location (see `location_of`) of the node whose subgraph or tasks are running; empty in the outermost graph."""
 
 
 @dataclass
-class _Progress:
+class _NodeProgress:
     """What an unfinished execution of a node leaves for the next one, after an interrupt or an error.
 
     It is stored as a list in the order of these fields; see `NodeStep._note_progress`.
 
     Attributes:
-        name: a random id that replaces the task ids in the checkpoint namespace of the graphs that the node calls.
+        namespace_id: a random id that replaces the task ids in the checkpoint namespace of the graphs that the node
+            calls.
         tasks: the results of the ``@task`` calls that have finished, by their numbers.
-        calls: the id of the inner graph's task that made each tool call, by the call's name; see `Calls` in `keys.py`.
-        callers: the tool call that first received each answer to an interrupt, by the answer's index; see `answers.py`.
+        task_id_by_call_name: the id of the inner graph's task that made each tool call, by the call's name; see
+            `NodeCalls` in `keys.py`.
+        caller_by_answer_index: the tool call that first received each answer to an interrupt, by the answer's index;
+            see `answers.py`.
     """
 
-    name: str = field(default_factory=random_uuid)
+    namespace_id: str = field(default_factory=random_uuid)
     tasks: dict[int, Any] = field(default_factory=dict)
-    calls: dict[str, str] = field(default_factory=dict)
-    callers: dict[int, str] = field(default_factory=dict)
+    task_id_by_call_name: dict[str, str] = field(default_factory=dict)
+    caller_by_answer_index: dict[int, str] = field(default_factory=dict)
 
 
 @dataclass
@@ -93,32 +104,32 @@ class GraphRun:
         at_most_once: the names of the steps that must not be repeated after a crash.
         transcript: what has been sent to the run's stream.
         rules: the approvers and the timeout of the graph's requests.
-        places: the location of each interrupt, by its id. `run_graph` sorts by it to ask in the same order in every
-            pass.
+        location_by_interrupt_id: the location of each interrupt, by its id. `run_graph` sorts by it to ask in the same
+            order in every pass.
         progress: what unfinished executions have left, by ``"<location> <step name>"``.
         visits: the visit of each task, by ``"<checkpoint namespace> <step name>"``.
         errors: the newest error at each location, which selects the retry policy for the next try.
-        repeated: the position of a task's last step, keyed like `visits`. The next execution streams the same parts
-            again, so it tells readers to discard that step's parts.
+        replaced_positions: the position of a task's last step, keyed like `visits`. The next execution streams the same
+            parts again, so it tells readers to discard that step's parts.
         tool_nodes: a future for each running execution of a tool node, by ``"<subgraph location> <step name>"``.
     """
 
     at_most_once: frozenset[str]
     transcript: GraphTranscript
     rules: ApprovalConfig
-    places: dict[str, str] = field(default_factory=dict)
-    progress: dict[str, _Progress] = field(default_factory=dict)
+    location_by_interrupt_id: dict[str, str] = field(default_factory=dict)
+    progress: dict[str, _NodeProgress] = field(default_factory=dict)
     visits: dict[str, Visit] = field(default_factory=dict)
     errors: dict[str, Exception] = field(default_factory=dict)
-    repeated: dict[str, str] = field(default_factory=dict)
+    replaced_positions: dict[str, str] = field(default_factory=dict)
     tool_nodes: dict[str, set[asyncio.Future[None]]] = field(default_factory=dict)
 
-    def running_beside(self, name: str) -> set[asyncio.Future[None]]:
+    def running_executions(self, name: str) -> set[asyncio.Future[None]]:
         """Return the live set of futures for the running executions of a tool node in the current subgraph."""
-        return self.tool_nodes.setdefault(f"{above.get()} {name}", set())
+        return self.tool_nodes.setdefault(f"{parent_location.get()} {name}", set())
 
 
-def place_of(config: RunnableConfig) -> str:
+def location_of(config: RunnableConfig) -> str:
     """Return the *location* of a task: a string that identifies it within one call of a graph.
 
     Unlike the task's id, the location is the same in every pass, whatever the timing. It consists of the location of
@@ -126,15 +137,15 @@ def place_of(config: RunnableConfig) -> str:
     ``/1 research/3 tools 0``.
     """
     # This is called only to check that LangGraph provides the metadata.
-    options_of(config)
+    checked_configurable(config)
     metadata = config["metadata"]
-    path = " ".join(str(segment) for segment in _flat(metadata["langgraph_path"]) if type(segment) is int)
-    return f"{above.get()}/{metadata['langgraph_step']} {metadata['langgraph_node']} {path}".rstrip()
+    path = " ".join(str(segment) for segment in _flatten(metadata["langgraph_path"]) if type(segment) is int)
+    return f"{parent_location.get()}/{metadata['langgraph_step']} {metadata['langgraph_node']} {path}".rstrip()
 
 
-def _flat(path: Sequence[Any]) -> Iterator[Any]:
+def _flatten(path: Sequence[Any]) -> Iterator[Any]:
     for segment in path:
-        yield from _flat(segment) if isinstance(segment, tuple | list) else (segment,)
+        yield from _flatten(segment) if isinstance(segment, tuple | list) else (segment,)
 
 
 def as_async(function: Any) -> Callable[..., Awaitable[Any]]:
@@ -162,12 +173,12 @@ class NodeStep:
         keys: the keys of the state that hold messages.
 
     Attributes:
-        _task: the key of this task in `GraphRun.visits` and `GraphRun.repeated`.
-        _repeats: the position of the earlier step whose streamed parts this execution replaces, if any.
+        _task_key: the key of this task in `GraphRun.visits` and `GraphRun.replaced_positions`.
+        _replaced_position: the position of the earlier step whose streamed parts this execution replaces, if any.
         _saver: the checkpointer for the graphs that the code calls; None if the graph has no checkpointer.
         _effects: lists of JSON data that are stored with the step's result or error, and filled again on replay.
             ``sent`` has direct writes to the state, ``writes`` those to an in-memory store, ``checkpoints`` those of
-            inner graphs, and ``progress`` a `_Progress`.
+            inner graphs, and ``progress`` a `_NodeProgress`.
         _is_replayed: True until `_execute` runs, which it does not if the journal has the outcome.
     """
 
@@ -175,17 +186,17 @@ class NodeStep:
         self, run: GraphRun, name: str, invoke: Invoke, state: Any, config: RunnableConfig, keys: frozenset[str]
     ) -> None:
         self._run, self._name, self._invoke = run, name, invoke
-        self._state, self._config, self._keys = state, config, keys
-        self._options = config["configurable"]
-        self._place = place_of(config)
-        with using(config, {}):  # `get_runtime` reads the current config, and an edge has none.
+        self._state, self._config, self._message_keys = state, config, keys
+        self._configurable = config["configurable"]
+        self._location = location_of(config)
+        with overriding_config(config, {}):  # `get_runtime` reads the current config, and an edge has none.
             self._runtime: Any = get_runtime()
-        self._progress = run.progress.pop(f"{self._place} {name}", _Progress())
-        self._task = f"{self._options['checkpoint_ns']} {name}"
-        self._visit = run.visits.setdefault(self._task, Visit())
-        self._repeats = run.repeated.pop(self._task, None)
-        self._calls = Calls(self._visit, self._progress.calls)
-        saver = self._options.get(CONFIG_KEY_CHECKPOINTER)
+        self._progress = run.progress.pop(f"{self._location} {name}", _NodeProgress())
+        self._task_key = f"{self._configurable['checkpoint_ns']} {name}"
+        self._visit = run.visits.setdefault(self._task_key, Visit())
+        self._replaced_position = run.replaced_positions.pop(self._task_key, None)
+        self._calls = NodeCalls(self._visit, self._progress.task_id_by_call_name)
+        saver = self._configurable.get(CONFIG_KEY_CHECKPOINTER)
         self._saver = None if saver is None else NodeSaver(saver)
         self._effects: dict[str, list[Any]] = {"sent": [], "writes": [], "checkpoints": [], "progress": []}
         self._is_replayed = True
@@ -209,13 +220,13 @@ class NodeStep:
         """
         settings = StepSettings(**settings)
         timeout = timeout_of(settings.pop("timeout", None), "Durable.timeout")
-        settings = with_declared(settings, user_call.function)
+        settings = with_declared_options(settings, user_call.function)
         user_call = user_call._replace(injected={"config": self._config, "runtime": self._runtime})
         await self._wait_for_try(policies)
         # `shared` names the live objects whose changes the step records and a replay repeats. The state of an edge is
         # not tracked.
         state_by_key = parts_of_state(self._state) if policies is not None else {}
-        user_options = own_options(self._config)
+        user_options = user_configurable(self._config)
         shared = {
             "context": self._runtime.context,
             **_named("state", state_by_key),
@@ -223,71 +234,71 @@ class NodeStep:
         }
         if tools is not None:
             shared |= _named("state", parts_of_state(state_for_tools(tools, self._state, self._config)))
-        self._visit.prepare(self._name, self._place, has_tools=True)
+        self._visit.prepare(self._name, self._location, has_tools=True)
         transcript = self._run.transcript
-        step_sender = Sender(transcript, state_by_key, is_step=True) if transcript.stream else None
+        step_sender = NodeSender(transcript, state_by_key, is_step=True) if transcript.stream else None
         # The record is only needed for streaming. Look it up before `as_step` consumes it.
-        if recorded := None if step_sender is None else record_of(self._name, self._place):
-            self._run.repeated[self._task] = recorded.position
+        if recorded := None if step_sender is None else record_of(self._name, self._location):
+            self._run.replaced_positions[self._task_key] = recorded.position
         try:
             outcome = await as_step(
                 self._name,
-                self._place,
+                self._location,
                 partial(self._execute, shared, step_sender, timeout),
-                codec=WithEffects(**self._effects),
+                codec=EffectsCodec(**self._effects),
                 settings=never_repeated(settings) if self._name in self._run.at_most_once else settings,
                 raises=(Exception,),
                 shared=shared,
                 user_call=user_call,
             )
         except Exception as error:
-            self._run.errors[self._place] = error
-            await self._replay()
+            self._run.errors[self._location] = error
+            await self._apply_effects()
             raise
         finally:
-            self._note_results(self._calls.finished())
-        await self._replay()
+            self._note_results(self._calls.finished_record_ids())
+        await self._apply_effects()
         if not isinstance(outcome, dict) or not outcome.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
             return outcome  # After a crash in an at-most-once step, a person has supplied its result.
         self._visit.load(outcome)
         # Bring the transcript up to date with what the replayed step streamed in an earlier pass.
         if step_sender is not None and recorded is not None and self._is_replayed:
-            update = with_state(outcome.get(_UPDATE, outcome.get(_PARENT)), self._state)
+            update = resolve_state_references(outcome.get(_UPDATE, outcome.get(_PARENT)), self._state)
             step_sender.settle(update, (recorded.name, recorded.position), is_sent=True)
             # Old releases only: up to 0.3.0, a step sent its tool results itself.
             if recorded.format < SAFE_RECOVERY:
                 transcript.skip_results()
-        return self._update_in(outcome)
+        return self._deliver_outcome(outcome)
 
     async def _wait_for_try(self, policies: Sequence[RetryPolicy] | None) -> None:
         """Wait for the retry delay, if LangGraph is retrying the node."""
         try_number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
         if policies and try_number > 1:
-            await wait_for_try(policies, self._run.errors.pop(self._place, None), try_number, self._place)
+            await wait_for_try(policies, self._run.errors.pop(self._location, None), try_number, self._location)
 
-    def _update_in(self, outcome: dict[str, Any]) -> Any:
+    def _deliver_outcome(self, outcome: dict[str, Any]) -> Any:
         """Return the update in a step's stored outcome, or raise the jump or the interrupts in it."""
         if _PARENT in outcome:
-            command = with_state(outcome[_PARENT], self._state)
+            command = resolve_state_references(outcome[_PARENT], self._state)
             # A jump from an inner graph names the stable namespace that `_execute` gave it, but LangGraph compares the
             # target with the task's real namespace.
             targets_this_graph = command.graph == self._namespace()
             raise ParentCommand(
-                replace(command, graph=self._options["checkpoint_ns"]) if targets_this_graph else command
+                replace(command, graph=self._configurable["checkpoint_ns"]) if targets_this_graph else command
             )
         if _INTERRUPTS in outcome:
             self._note_results(outcome.get("finished", ()))
-            self._stop(outcome[_INTERRUPTS])
-        return note_result(self._config, with_state(outcome[_UPDATE], self._state))
+            self._raise_interrupts(outcome[_INTERRUPTS])
+        return note_result(self._config, resolve_state_references(outcome[_UPDATE], self._state))
 
     def _note_results(self, record_ids: Sequence[str]) -> None:
         """Report finished tool calls to the checkpointer and the transcript, in case the node never returns."""
         for record_id in record_ids:
-            result = _VALUES.load(self._visit.record(record_id).fields.get("result"))
+            result = _VALUES.load(self._visit.call_record(record_id).fields.get("result"))
             self._run.transcript.note_finished(note_result(self._config, result))
 
-    def _stop(self, interrupts: list[dict[str, Any]]) -> None:
-        """Raise the `GraphInterrupt` for the stored interrupts of a step; see `_told` for their form.
+    def _raise_interrupts(self, interrupts: list[dict[str, Any]]) -> None:
+        """Raise the `GraphInterrupt` for the stored interrupts of a step; see `_dump_interrupt` for their form.
 
         The node's own interrupt is raised through ``interrupt()``, so that it gets the id that LangGraph expects in
         this pass. Interrupts of inner graphs keep their stored ids.
@@ -304,8 +315,8 @@ class NodeStep:
                 interrupt(interrupts[0]["value"], response_schema=interrupts[0]["schema"])
         except GraphInterrupt as own_interrupt:
             raised = nested or own_interrupt.args[0]
-            self._run.places |= {
-                raised_interrupt.id: f"{self._place} {index:06}" for index, raised_interrupt in enumerate(raised)
+            self._run.location_by_interrupt_id |= {
+                raised_interrupt.id: f"{self._location} {index:06}" for index, raised_interrupt in enumerate(raised)
             }
             raise GraphInterrupt(raised) from None
 
@@ -315,24 +326,26 @@ class NodeStep:
         A task's namespace has the form ``outer:<task id>|inner:<task id>``. Those ids differ in each pass, so they are
         replaced with one that is stored.
         """
-        names = (part.partition(":")[0] for part in self._options["checkpoint_ns"].split("|"))
-        return "|".join(f"{name}:{self._progress.name}" for name in names)
+        names = (part.partition(":")[0] for part in self._configurable["checkpoint_ns"].split("|"))
+        return "|".join(f"{name}:{self._progress.namespace_id}" for name in names)
 
     async def _execute(
-        self, shared: dict[str, Any], step_sender: Sender | None, timeout: Timeout | None
+        self, shared: dict[str, Any], step_sender: NodeSender | None, timeout: Timeout | None
     ) -> dict[str, Any]:
         """Run the user's code as the body of the step, and return the outcome to store. A replay skips this."""
         self._is_replayed, is_finished = False, False
         # Override LangGraph's internals, so that state writes, tasks and inner graphs pass through this step.
-        changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
-        next_subgraph_number = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
-        changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=next_subgraph_number)
-        sibling_executions = self._run.running_beside(self._name)
+        changes = {SEND: self._send, CALL: partial(self._schedule_task, count()), "checkpoint_ns": self._namespace()}
+        next_subgraph_number = partial(
+            self._calls.next_number, "graphs", self._configurable[SCRATCHPAD].subgraph_counter
+        )
+        changes[SCRATCHPAD] = replace(self._configurable[SCRATCHPAD], subgraph_counter=next_subgraph_number)
+        sibling_executions = self._run.running_executions(self._name)
         if step_sender is not None:
             step = agent_step()
-            self._run.repeated[self._task] = step.position
-            if self._repeats is not None:
-                step.discard_parts_of(self._repeats)
+            self._run.replaced_positions[self._task_key] = step.position
+            if self._replaced_position is not None:
+                step.discard_parts_of(self._replaced_position)
         try:
             with (
                 # In order: limit each model or tool call, stop threads after a cancel, count tokens, stream model
@@ -344,68 +357,76 @@ class NodeStep:
                 setting(sender, step_sender),
                 noting_writes(self._effects["writes"]),
                 self._calls.keyed(),
-                using(with_node_guard(self._config), {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as step_config,
-                (answers := Answers(step_config, self._progress.callers)).matching() as config,
+                overriding_config(
+                    with_node_guard(self._config), {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}
+                ) as step_config,
+                (answers := Answers(step_config, self._progress.caller_by_answer_index)).matching() as config,
                 setting(
                     node_tools,
                     NodeTools(self._name, self._calls, answers, shared, self._send, self._effects, sibling_executions),
                 ),
             ):
-                self._visit.guard.unused = answers.unused
-                result = await with_all_tools(self._invoke(self._state, config))
+                self._visit.guard.unused_answers = answers.unused
+                result = await joining_tools(self._invoke(self._state, config))
         except GraphInterrupt as interruption:
             if self._name in self._run.at_most_once:
                 text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
                 warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
             nested_ids = set() if self._saver is None else self._saver.interrupt_ids
             stored_interrupts = [
-                _told(raised_interrupt, is_nested=raised_interrupt.id in nested_ids)
+                _dump_interrupt(raised_interrupt, is_nested=raised_interrupt.id in nested_ids)
                 for raised_interrupt in interruption.args[0]
             ]
-            return {_INTERRUPTS: stored_interrupts, "finished": self._calls.finished(), **self._visit.dump()}
+            return {_INTERRUPTS: stored_interrupts, "finished": self._calls.finished_record_ids(), **self._visit.dump()}
         except ParentCommand as jump:
-            return {_PARENT: self._prepared(jump.args[0], step_sender), **self._visit.guard.dump(is_interrupted=False)}
+            return {
+                _PARENT: self._prepare_result(jump.args[0], step_sender),
+                **self._visit.guard.dump(is_interrupted=False),
+            }
         else:
             is_finished = True
-            return {_UPDATE: self._prepared(result, step_sender), **self._visit.guard.dump(is_interrupted=False)}
+            return {_UPDATE: self._prepare_result(result, step_sender), **self._visit.guard.dump(is_interrupted=False)}
         finally:
             self._note_progress(is_finished=is_finished)
 
-    def _prepared(self, result: Any, step_sender: Sender | None) -> Any:
+    def _prepare_result(self, result: Any, step_sender: NodeSender | None) -> Any:
         """Return a result in the form to store, after assigning message ids and updating the stream."""
-        identify_messages_in(self._state, self._keys)
-        result = with_message_ids(result, self._keys)
+        assign_message_ids(self._state, self._message_keys)
+        result = with_message_ids(result, self._message_keys)
         if step_sender is not None:
             # The reference is empty, because the running step supplies its own name and position.
             step_sender.settle(result, ("", ""))
-        return without_state(result, self._state)
+        return with_state_references(result, self._state)
 
     def _note_progress(self, *, is_finished: bool) -> None:
         """Add the checkpoints of inner graphs to the effects, and the progress too if the node has not finished."""
-        saver_writes = [] if self._saver is None else self._saver.noted(is_finished=is_finished)
+        saver_writes = [] if self._saver is None else self._saver.writes_for_replay(is_finished=is_finished)
         self._effects["checkpoints"] += map(_VALUES.dump, saver_writes)
         # The fourth element of a ``writes`` entry is the id of the task that wrote; see `NodeSaver`.
-        self._calls.keep({entry[3] for entry in saver_writes if entry[0] == "writes"})
+        self._calls.reserve_names({entry[3] for entry in saver_writes if entry[0] == "writes"})
         progress = self._progress
-        if not is_finished and (saver_writes or progress.tasks or any(progress.callers.values())):
-            item_lists = [list(mapping.items()) for mapping in (progress.tasks, progress.calls, progress.callers)]
-            self._effects["progress"].append(_VALUES.dump([progress.name, *item_lists]))
+        if not is_finished and (saver_writes or progress.tasks or any(progress.caller_by_answer_index.values())):
+            item_lists = [
+                list(mapping.items())
+                for mapping in (progress.tasks, progress.task_id_by_call_name, progress.caller_by_answer_index)
+            ]
+            self._effects["progress"].append(_VALUES.dump([progress.namespace_id, *item_lists]))
 
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
         """Record the code's direct writes to the state, and pass all writes on to LangGraph."""
-        if user_writes := own_writes(writes):
-            self._effects["sent"].append(note("sent", _VALUES.dump(user_writes)))
-        self._options[SEND](writes)
+        if user_writes := state_writes(writes):
+            self._effects["sent"].append(note_for_call("sent", _VALUES.dump(user_writes)))
+        self._configurable[SEND](writes)
 
-    def _call(self, numbers: Iterator[int], function: Any, arguments: Any, **options: Any) -> Any:
+    def _schedule_task(self, numbers: Iterator[int], function: Any, arguments: Any, **options: Any) -> Any:
         """Schedule a ``@task`` that the node calls, in place of LangGraph's function, and return its future.
 
         The task is part of this step. Its result is kept in the progress, so it does not run again after an interrupt.
         """
         # LangGraph numbers the tasks too, so skipping a number schedules an empty task to keep both counts equal.
-        skip = partial(self._options[CALL], lambda: None, ((), {}))
-        number, result_by_number = self._calls.number("tasks", numbers.__next__, skip), self._progress.tasks
-        call = self._calls.claim(getattr(function, "__name__", ""), arguments)
+        skip = partial(self._configurable[CALL], lambda: None, ((), {}))
+        number, result_by_number = self._calls.next_number("tasks", numbers.__next__, skip), self._progress.tasks
+        call = self._calls.name_call(getattr(function, "__name__", ""), arguments)
 
         @wraps(function)
         async def task(*args: Any, **kwargs: Any) -> Any:
@@ -418,21 +439,23 @@ class NodeStep:
                     raise WorkflowDefinitionError(self._name, problem) from None
             return result_by_number[number]
 
-        return self._options[CALL](task, arguments, **options)
+        return self._configurable[CALL](task, arguments, **options)
 
-    async def _replay(self) -> None:
+    async def _apply_effects(self) -> None:
         """Keep the step's progress for the next execution, and repeat its effects if the step was replayed."""
         for name, *item_lists in map(_VALUES.load, self._effects["progress"]):
-            self._progress = self._run.progress[f"{self._place} {self._name}"] = _Progress(name, *map(dict, item_lists))
+            self._progress = self._run.progress[f"{self._location} {self._name}"] = _NodeProgress(
+                name, *map(dict, item_lists)
+            )
         # Finished tasks and inner graphs do not run again, so readers must keep the parts that they streamed.
         if self._progress.tasks or self._effects["checkpoints"]:
-            self._run.repeated.pop(self._task, None)
+            self._run.replaced_positions.pop(self._task_key, None)
         if not self._is_replayed:
             return
         for writes in self._effects["sent"]:
-            self._options[SEND](_VALUES.load(writes))
+            self._configurable[SEND](_VALUES.load(writes))
         if self._saver is not None:
-            await self._saver.repeat(_VALUES.load(self._effects["checkpoints"]), self._config)
+            await self._saver.replay_writes(_VALUES.load(self._effects["checkpoints"]), self._config)
         if isinstance(self._runtime.store, StepStore):
             await self._runtime.store.restore(self._effects["writes"])
 
@@ -442,7 +465,7 @@ def _named(root: str, value_by_key: dict[str, Any]) -> dict[str, Any]:
     return {f"{root}[{key!r}]" if key else root: value for key, value in value_by_key.items()}
 
 
-def _told(raised_interrupt: Interrupt, *, is_nested: bool) -> dict[str, Any]:
+def _dump_interrupt(raised_interrupt: Interrupt, *, is_nested: bool) -> dict[str, Any]:
     """Return an interrupt in the form to store. It has an ``id`` only if it comes from an inner graph."""
     return {
         "value": raised_interrupt.value,

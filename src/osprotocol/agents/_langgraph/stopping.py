@@ -16,10 +16,10 @@ from langgraph.pregel import Pregel
 from langgraph.types import StateSnapshot
 
 from osprotocol._runtime.adapters import stopped_turn_name
-from osprotocol.agents._hosted import INTERRUPTED, keeps_stopped_turn
+from osprotocol.agents._hosted import INTERRUPTED, should_save_stopped_turn
 from osprotocol.agents._langgraph.sending import messages_in
 from osprotocol.agents._langgraph.state import message_keys
-from osprotocol.agents._langgraph.threads import Thread
+from osprotocol.agents._langgraph.threads import ThreadSaver
 
 _NO_TASK = str(UUID(int=0))
 """The task id under which LangGraph stores an outside update. Unlike an update ``as_node``, it runs no edge."""
@@ -28,37 +28,41 @@ _NO_TASK = str(UUID(int=0))
 def note_result(config: Any, result: Any) -> Any:
     """Remember the result of a model, tool or node for its task, in case of a cancel, and return the result."""
     configurable = config["configurable"]
-    if isinstance(thread := configurable.get(CONFIG_KEY_CHECKPOINTER), Thread):
+    if isinstance(thread := configurable.get(CONFIG_KEY_CHECKPOINTER), ThreadSaver):
         # A checkpoint namespace ends in ``:<task id>``.
         thread.results.setdefault(configurable["checkpoint_ns"].rpartition(":")[2], []).append(result)
     return result
 
 
 async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
-    """Complete the conversation of a cancelled graph and write its thread. Do nothing unless it uses a `Thread`."""
+    """Complete the conversation of a cancelled graph and write its thread, if the graph uses a `ThreadSaver`."""
     thread, keys = graph.checkpointer, message_keys(graph)
-    if not (isinstance(thread, Thread) and thread.latest):
+    if not (isinstance(thread, ThreadSaver) and thread.latest_config):
         return
-    if not keeps_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
+    if not should_save_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
         return
-    state = await graph.aget_state(thread.latest)
-    messages_by_key = {key: messages for key in keys if (messages := await _unwritten(graph, state, key, thread))}
+    state = await graph.aget_state(thread.latest_config)
+    messages_by_key = {
+        key: messages for key in keys if (messages := await _closing_messages(graph, state, key, thread))
+    }
     if messages_by_key or any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks):
         # New input would discard what the finished tasks have written, unless it is part of a checkpoint. An empty
         # update as `END` makes such a checkpoint.
-        config = await graph.aupdate_state(thread.latest, None, as_node=END)
+        config = await graph.aupdate_state(thread.latest_config, None, as_node=END)
         if messages_by_key:
             await thread.aput_writes(config, list(messages_by_key.items()), _NO_TASK)
-            await graph.aupdate_state(thread.latest, None, as_node=END)
+            await graph.aupdate_state(thread.latest_config, None, as_node=END)
     await thread.save(is_stopped=True)
 
 
-async def _unwritten(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> list[Any]:
+async def _closing_messages(
+    graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: ThreadSaver
+) -> list[Any]:
     """Return the messages to append under a state key, so that every tool call has a result.
 
     These are the messages of unfinished subgraphs if there are any, or else the missing tool results.
     """
-    if subgraph_messages := await _of_subgraphs(graph, state, key, thread):
+    if subgraph_messages := await _subgraph_messages(graph, state, key, thread):
         return subgraph_messages
     messages = state.values.get(key, ())
     returned = (message for task in state.tasks for message in messages_in(thread.results.get(task.id)))
@@ -77,7 +81,9 @@ async def _unwritten(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, ke
     return [noted_messages[-1], *error_results] if is_overtaken else []
 
 
-async def _of_subgraphs(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> list[Any]:
+async def _subgraph_messages(
+    graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: ThreadSaver
+) -> list[Any]:
     """Return the messages that unfinished subgraphs, such as agents, would have added to the conversation so far."""
     written_ids, added = _ids_in(state.values.get(key, ())), []
     for task in state.tasks:
@@ -93,7 +99,7 @@ async def _of_subgraphs(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot,
                 for message in subgraph_state.values.get(key, ())
                 if getattr(message, "id", None) not in written_ids
             ]
-            added += await _unwritten(subgraph, subgraph_state, key, thread)
+            added += await _closing_messages(subgraph, subgraph_state, key, thread)
     return added
 
 

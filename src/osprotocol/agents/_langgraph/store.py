@@ -22,14 +22,14 @@ from langgraph.store.memory import InMemoryStore
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered, setting
-from osprotocol.agents._langgraph.keys import note
-from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._langgraph.keys import note_for_call
+from osprotocol.agents._langgraph.values import EffectsCodec, GraphCodec
 from osprotocol.agents._object_tokens import token_of
 
-_VALUES = GraphValues()
+_VALUES = GraphCodec()
 _writes: ContextVar[list[Any] | None] = ContextVar("osprotocol_langchain_store_writes", default=None)
 """The list that collects the running step's writes to an in-memory store; see `noting_writes`."""
-_restored: WeakKeyDictionary[BaseStore, set[str]] = WeakKeyDictionary()
+_restored_marks_by_store: WeakKeyDictionary[BaseStore, set[str]] = WeakKeyDictionary()
 """For each in-memory store, the marks of the writes that have been repeated on it."""
 
 
@@ -47,22 +47,22 @@ class StepStore(BaseStore):
     def batch(self, ops: Iterable[Any]) -> list[Any]:
         ops = list(ops)
         if not is_hosted():
-            self._note(ops)
+            self._note_writes(ops)
             return self._store.batch(ops)
         try:
             asyncio.get_running_loop()
         except RuntimeError:  # LangGraph runs a synchronous hook in a thread, which can block until the step has ended.
-            return asyncio.run_coroutine_threadsafe(self._in_step(ops, is_sync=True), self._loop).result()
-        return self._at_once(ops)
+            return asyncio.run_coroutine_threadsafe(self._batch_as_step(ops, is_sync=True), self._loop).result()
+        return self._batch_without_step(ops)
 
     async def abatch(self, ops: Iterable[Any]) -> list[Any]:
         ops = list(ops)
         if is_hosted():
-            return await self._in_step(ops, is_sync=False)
-        self._note(ops)
+            return await self._batch_as_step(ops, is_sync=False)
+        self._note_writes(ops)
         return await self._store.abatch(ops)
 
-    async def _in_step(self, ops: list[Any], *, is_sync: bool) -> list[Any]:
+    async def _batch_as_step(self, ops: list[Any], *, is_sync: bool) -> list[Any]:
         """Execute or replay operations as a step, and return their results. `is_sync` selects ``batch``."""
 
         async def execute() -> list[Any]:
@@ -70,7 +70,7 @@ class StepStore(BaseStore):
 
         async def body() -> dict[str, Any]:
             with noting_writes(writes):
-                self._note(ops)
+                self._note_writes(ops)
             return {"results": await execute()}
 
         writes: list[Any] = []
@@ -78,12 +78,12 @@ class StepStore(BaseStore):
         if is_old_journal():  # Old releases only: up to late 0.1, an access was not a step.
             return await execute()
         outcome = await as_step(
-            name, None, body, codec=WithEffects(writes=writes), raises=(Exception,), content=repr(ops)
+            name, None, body, codec=EffectsCodec(writes=writes), raises=(Exception,), content=repr(ops)
         )
         await self.restore(writes)
         return list(outcome["results"])
 
-    def _at_once(self, ops: list[Any]) -> list[Any]:
+    def _batch_without_step(self, ops: list[Any]) -> list[Any]:
         """Execute or replay operations for synchronous code on the event loop, which cannot wait for a step.
 
         `remembered` calls its function on the first pass only, and returns the recorded result in later passes.
@@ -94,34 +94,38 @@ class StepStore(BaseStore):
 
         def write() -> str:
             self._store.batch(ops)
-            return self._mark()
+            return self._new_mark()
 
         # On replay, write again only if the recorded write went to another in-memory store.
-        if self._lacks(remembered("store.write", [op.namespace for op in ops if isinstance(op, PutOp)], write)):
+        if self._claim_missing_write(
+            remembered("store.write", [op.namespace for op in ops if isinstance(op, PutOp)], write)
+        ):
             self._store.batch(ops)
         return [None] * len(ops)
 
-    def _mark(self) -> str:
+    def _new_mark(self) -> str:
         """Return a new mark: the token of the store object, followed by a random id for the write."""
         return f"{token_of(self._store)} {random_uuid()}"
 
-    def _note(self, ops: list[Any]) -> None:
+    def _note_writes(self, ops: list[Any]) -> None:
         """Record the writes among these operations with the running step, if the store is in memory."""
         writes = _writes.get()
         if writes is not None and isinstance(self._store, InMemoryStore):
             puts = [_VALUES.dump(op._asdict()) for op in ops if isinstance(op, PutOp)]
-            writes += [note("writes", {"mark": self._mark(), "put": put}) for put in puts]
+            writes += [note_for_call("writes", {"mark": self._new_mark(), "put": put}) for put in puts]
 
     async def restore(self, writes: list[Any]) -> None:
         """Repeat those of a step's recorded writes that went to another in-memory store, such as before a restart."""
-        if puts := [PutOp(**_VALUES.load(write["put"])) for write in writes if self._lacks(write["mark"])]:
+        if puts := [
+            PutOp(**_VALUES.load(write["put"])) for write in writes if self._claim_missing_write(write["mark"])
+        ]:
             await self._store.abatch(puts)
 
-    def _lacks(self, mark: str) -> bool:
+    def _claim_missing_write(self, mark: str) -> bool:
         """Return whether the marked write must be repeated on this store, and if so, count it as repeated."""
         if not isinstance(self._store, InMemoryStore) or mark.startswith(token_of(self._store)):
             return False
-        restored = _restored.setdefault(self._store, set())
+        restored = _restored_marks_by_store.setdefault(self._store, set())
         is_new = mark not in restored
         restored.add(mark)
         return is_new

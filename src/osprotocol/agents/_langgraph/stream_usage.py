@@ -25,7 +25,7 @@ asks_for_usage: ContextVar[bool] = ContextVar("osprotocol_langchain_asks_for_usa
 """Whether the current call is to a model with `AskingForUsage` that osprotocol has made stream."""
 
 
-def needs_asking(model_class: Any) -> bool:
+def omits_stream_usage(model_class: Any) -> bool:
     """Return whether a model class can stream, and omits the usage from its streams by default."""
     can_stream = model_class._stream is not BaseChatModel._stream
     return can_stream and _FIELD in model_class.model_fields and not model_class.model_fields[_FIELD].default
@@ -41,25 +41,25 @@ class AskingForUsage:
 
     def _astream(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
         plain_stream = partial(super()._astream, *args, **kwargs)  # type: ignore[misc]
-        if (model_with_usage := _asking_copy(self, kwargs)) is None:
+        if (model_with_usage := _copy_with_usage(self, kwargs)) is None:
             return plain_stream()
         return _request_to(self).stream(partial(model_with_usage._astream, *args, **kwargs), plain_stream)
 
     def _stream(self, *args: Any, **kwargs: Any) -> Iterator[Any]:
         plain_stream = partial(super()._stream, *args, **kwargs)  # type: ignore[misc]
-        if (model_with_usage := _asking_copy(self, kwargs)) is None:
+        if (model_with_usage := _copy_with_usage(self, kwargs)) is None:
             return plain_stream()
         return _request_to(self).stream_blocking(partial(model_with_usage._stream, *args, **kwargs), plain_stream)
 
 
-def _asking_copy(model: Any, options: Mapping[str, Any]) -> Any:
+def _copy_with_usage(model: Any, options: Mapping[str, Any]) -> Any:
     """Return a copy of a model with ``stream_usage`` on, or None if the request must stay unchanged.
 
     It stays unchanged if the user has set the option either way, or if osprotocol did not turn streaming on.
     """
     is_set = _FIELD in model.model_fields_set and model.stream_usage is not None
     model_options = {"extra_body": getattr(model, "extra_body", None), **getattr(model, "model_kwargs", {})}
-    if is_set or not asks_for_usage.get() or _has_choice(model_options | dict(options)):
+    if is_set or not asks_for_usage.get() or _specifies_usage(model_options | dict(options)):
         return None
     return model.model_copy(update={_FIELD: True})
 
@@ -69,7 +69,7 @@ def _request_to(model: Any) -> UsageRequest:
     return UsageRequest((getattr(model, "openai_api_base", None), getattr(model, "model_name", None)))
 
 
-def _has_choice(options: Mapping[str, Any]) -> bool:
+def _specifies_usage(options: Mapping[str, Any]) -> bool:
     """Return whether the options of a request already say whether to include usage."""
     return options.get(_FIELD) is not None or "stream_options" in {*options, *(options.get("extra_body") or ())}
 
@@ -80,7 +80,7 @@ def would_lose_usage(serialized: Mapping[str, Any], options: Mapping[str, Any]) 
     A callback does not get the model itself. So this searches the `serialized` description and the invocation `options`
     that LangChain passes to ``on_chat_model_start``, and finds the model's class by name.
     """
-    if asks_for_usage.get() or options.get("stream") or _has_choice(options):
+    if asks_for_usage.get() or options.get("stream") or _specifies_usage(options):
         return False
     # LangChain describes a model that is not serializable by its ``repr`` instead of its ``kwargs``.
     fields_text = str(serialized.get("kwargs") or serialized.get("repr"))
@@ -88,7 +88,8 @@ def would_lose_usage(serialized: Mapping[str, Any], options: Mapping[str, Any]) 
         return False
     class_name = serialized.get("id", [""])[-1]
     return any(
-        model_class.__name__ == class_name and needs_asking(model_class) for model_class in _subclasses(BaseChatModel)
+        model_class.__name__ == class_name and omits_stream_usage(model_class)
+        for model_class in _subclasses(BaseChatModel)
     )
 
 

@@ -1,14 +1,14 @@
-"""`Thread`: makes steps of the reads and writes that one call of a graph makes on the user's checkpointer.
+"""`ThreadSaver`: makes steps of the reads and writes that one call of a graph makes on the user's checkpointer.
 
 A *thread* is LangGraph's term for the series of checkpoints of one conversation. It changes over time, but a replay
 must start from the state that the first pass saw, and must not append to the thread again. So a call has three stages:
 
 1. The step ``thread.read`` copies what the graph needs into the journal and into an in-memory checkpointer.
 2. The graph runs. Its new checkpoints have other ids in each pass, so they stay in memory, in a `CheckpointLog`.
-3. `Thread.save` records them in the step ``thread.checkpoints``, and the step ``thread.write`` writes those recorded
-   checkpoints to the user's checkpointer.
+3. `ThreadSaver.save` records them in the step ``thread.checkpoints``, and the step ``thread.write`` writes those
+   recorded checkpoints to the user's checkpointer.
 
-`run_graph` and `_langchain/graphs.py` create a `Thread` for each call.
+`run_graph` and `_langchain/graphs.py` create a `ThreadSaver` for each call.
 """
 
 from __future__ import annotations
@@ -64,33 +64,33 @@ class Questions(dict[str, dict[int, str]]):
                 self.setdefault(task, {})[answer_count_by_task.get(task, 0)] = digest_of(interrupt.value, as_shown=True)
 
 
-class OwnSaver(InMemorySaver):
+class TemporarySaver(InMemorySaver):
     """An in-memory checkpointer that an adapter has created for one pass. A graph that has one is not wrapped again."""
 
 
 @dataclass
-class _Pass:
-    """The state that all `Thread` objects share in one pass through a workflow's code.
+class _PassState:
+    """The state that all `ThreadSaver` objects share in one pass through a workflow's code.
 
     Attributes:
         suspended: the calls whose stream has yielded a chunk, and has not been asked for the next one.
-        restored: the `Thread._place` of each thread that this pass has written again, because the checkpointer lacked
-            it.
+        restored: the `ThreadSaver._thread_key` of each thread that this pass has written again, because the
+            checkpointer lacked it.
         first_ids: maps an interrupt's id in this pass to its id in the first pass, which is the one in the saved
             thread.
         questions: the questions of all interrupts that were read in this pass.
     """
 
-    suspended: list[Thread] = field(default_factory=list)
+    suspended: list[ThreadSaver] = field(default_factory=list)
     restored: set[str] = field(default_factory=set)
     first_ids: dict[str, str] = field(default_factory=dict)
     questions: Questions = field(default_factory=Questions)
 
 
-_pass_by_context: WeakKeyDictionary[Context, _Pass] = WeakKeyDictionary()
+_pass_by_context: WeakKeyDictionary[Context, _PassState] = WeakKeyDictionary()
 
 
-class Thread(BaseCheckpointSaver[Any]):
+class ThreadSaver(BaseCheckpointSaver[Any]):
     """Replaces the user's checkpointer for one call of a graph in hosted code. Call `save` when the graph has ended.
 
     Args:
@@ -105,12 +105,13 @@ class Thread(BaseCheckpointSaver[Any]):
             LangGraph saves a task's result only after its edges have run.
         _configurable: the ``configurable`` of the first read, which names the thread.
         _namespace: the checkpoint namespace of the first read, which is that of the called graph.
-        _asked: the ``(namespace, checkpoint id)`` pairs that have been read. An id of None means the newest checkpoint.
-        _bases: what each read has copied from the user's checkpointer.
-        _journaled: the serialized values that the journal has from those reads, by digest. `save` omits them.
+        _already_read: the ``(namespace, checkpoint id)`` pairs that have been read. An id of None means the newest
+            checkpoint.
+        _read_logs: what each read has copied from the user's checkpointer.
+        _journaled_values: the serialized values that the journal has from those reads, by digest. `save` omits them.
         _log: the checkpoints and writes that this call has added.
         _local: the in-memory checkpointer that answers the graph's reads.
-        _applied: how many entries of `_log` have been applied to `_local`.
+        _applied_count: how many entries of `_log` have been applied to `_local`.
     """
 
     def __init__(self, saver: BaseCheckpointSaver[Any], deltas: Collection[str] = (), content: Any = None) -> None:
@@ -120,22 +121,22 @@ class Thread(BaseCheckpointSaver[Any]):
         self.interrupts: dict[str, list[Interrupt]] = {}
         self.results: dict[str, list[Any]] = {}
         self._token, self._deltas, self._content = token_of(saver), deltas, content
-        self._pass = _pass_by_context.setdefault(current_context(), _Pass())
-        self.questions = self._pass.questions
+        self._pass_state = _pass_by_context.setdefault(current_context(), _PassState())
+        self.questions = self._pass_state.questions
         self._configurable: dict[str, Any] = {}
         self._namespace = ""
-        self._asked: set[tuple[str, str | None]] = set()
-        self._bases: list[CheckpointLog] = []
-        self._journaled: dict[str, list[str]] = {}
+        self._already_read: set[tuple[str, str | None]] = set()
+        self._read_logs: list[CheckpointLog] = []
+        self._journaled_values: dict[str, list[str]] = {}
         self._log = CheckpointLog(saver.serde)
-        self._local, self._applied = OwnSaver(serde=saver.serde), 0
+        self._local, self._applied_count = TemporarySaver(serde=saver.serde), 0
 
     # ------------------------------------------------------------ the checkpointer
 
     def get_next_version(self, current: Any, channel: None) -> Any:
         return self.saver.get_next_version(current, channel)
 
-    def with_allowlist(self, extra_allowlist: Collection[tuple[str, ...]]) -> Thread:
+    def with_allowlist(self, extra_allowlist: Collection[tuple[str, ...]]) -> ThreadSaver:
         self.saver = self.saver.with_allowlist(extra_allowlist)
         self.serde = self._local.serde = self._log.serde = self.saver.serde
         return self
@@ -148,10 +149,10 @@ class Thread(BaseCheckpointSaver[Any]):
         async def read(log: CheckpointLog) -> None:
             if checkpoint := await self.saver.aget_tuple(config):
                 counted_deltas = checkpoint.metadata.get("counters_since_delta_snapshot") or ()
-                await log.copy(self.saver, checkpoint, {*self._deltas, *counted_deltas})
+                await log.copy_from(self.saver, checkpoint, {*self._deltas, *counted_deltas})
 
         added_ids = {entry["id"] for entry in self._log.entries}
-        read_ids = {entry["id"] for base in self._bases for entry in base.entries}
+        read_ids = {entry["id"] for base in self._read_logs for entry in base.entries}
         # A subgraph whose namespace contains a task id has no saved checkpoints, unless that task comes from a
         # checkpoint that was read. ``checkpoint_map`` has the checkpoint ids of the enclosing graphs.
         is_new_subgraph = ":" in namespace and not read_ids.issuperset(
@@ -159,13 +160,13 @@ class Thread(BaseCheckpointSaver[Any]):
         )
         # Skip the read if it was made before, if this call created the checkpoint, or if the subgraph is new.
         if (
-            (namespace, id) not in self._asked
+            (namespace, id) not in self._already_read
             and id not in added_ids - read_ids
             and not (is_new_subgraph and id is None)
         ):
-            self._asked.add((namespace, id))
+            self._already_read.add((namespace, id))
             await self._read(config, read)
-        start, self._applied = self._applied, len(self._log.entries)
+        start, self._applied_count = self._applied_count, len(self._log.entries)
         await self._log.apply(self._local, self._configurable, start)
         return self.questions.note(await self._local.aget_tuple(config))
 
@@ -175,7 +176,7 @@ class Thread(BaseCheckpointSaver[Any]):
             # A delta channel needs the checkpoints before those that are asked for.
             listed = self.saver.alist(whole_thread) if self._deltas else self.saver.alist(config, **options)
             for checkpoint in reversed([checkpoint async for checkpoint in listed]):
-                await log.copy(self.saver, checkpoint, ())
+                await log.copy_from(self.saver, checkpoint, ())
 
         await self._read(config, read)
         async for checkpoint in self._local.alist(config, **options):
@@ -211,8 +212,8 @@ class Thread(BaseCheckpointSaver[Any]):
 
         async def body() -> dict[str, Any]:
             # The code may be in the middle of another call's stream on this thread, and expects to see its progress.
-            for other in self._pass.suspended:
-                if other is not self and other._place == self._place:
+            for other in self._pass_state.suspended:
+                if other is not self and other._thread_key == self._thread_key:
                     await other.write_unfinished()
             await read(log := CheckpointLog(self.serde))
             return {"id": random_uuid(), "log": log.dump()}
@@ -224,15 +225,15 @@ class Thread(BaseCheckpointSaver[Any]):
             as_step("thread.read", call, body, raises=(Exception,), content=content) if is_hosted() else body()
         )
         self.id = self.id or outcome["id"]
-        self._bases.append(base := CheckpointLog(self.serde, **outcome["log"]))
+        self._read_logs.append(base := CheckpointLog(self.serde, **outcome["log"]))
         if is_hosted():  # The journal does not have what was read inside another step.
-            self._journaled |= base.values
+            self._journaled_values |= base.values
         await base.apply(self._local, self._configurable)
 
     # ------------------------------------------------------------------ saving the call
 
     @property
-    def _place(self) -> str:
+    def _thread_key(self) -> str:
         """A string that identifies the checkpointer object and the thread in it."""
         return f"{self._token} {self._configurable.get('thread_id')}"
 
@@ -249,7 +250,7 @@ class Thread(BaseCheckpointSaver[Any]):
         """
         if not self._log.entries:
             return None
-        journaled_values, call = self._journaled, [self.id, "failed"] if has_failed else self.id
+        journaled_values, call = self._journaled_values, [self.id, "failed"] if has_failed else self.id
         interrupts = [
             interrupt for _, task_interrupts in sorted(self.interrupts.items()) for interrupt in task_interrupts
         ]
@@ -262,68 +263,72 @@ class Thread(BaseCheckpointSaver[Any]):
 
         async def write() -> str:
             await self._write(log)
-            return self._place
+            return self._thread_key
 
         recorded = await as_step(named("thread.checkpoints"), call, record)
         log = CheckpointLog(self.serde, recorded["log"]["entries"], journaled_values | recorded["log"]["values"])
         # The saved thread has the interrupt ids of the first pass. Give those to the caller's interrupt objects, and
-        # keep the mapping for `resuming`.
+        # keep the mapping for `with_saved_interrupt_ids`.
         for interrupt, id in zip(interrupts, recorded["interrupts"], strict=False):
-            self._pass.first_ids[interrupt.id], interrupt.id = id, id
+            self._pass_state.first_ids[interrupt.id], interrupt.id = id, id
         last_id = log.last_id(self._namespace)
         # If the recorded write went to another checkpointer object or thread, for example to one in memory before a
         # restart, write again unless this one is up to date. Checkpoint ids sort by time. An equal id is not enough on
         # a restored thread, because this call may only have added writes to that checkpoint.
         if (
-            await as_step(named("thread.write"), call, write, raises=(Exception,)) != self._place
+            await as_step(named("thread.write"), call, write, raises=(Exception,)) != self._thread_key
             and last_id is not None
         ):
-            head_id = await self._head()
-            if head_id is None or head_id < last_id or (head_id == last_id and self._place in self._pass.restored):
-                self._pass.restored.add(self._place)
+            head_id = await self._head_id()
+            if (
+                head_id is None
+                or head_id < last_id
+                or (head_id == last_id and self._thread_key in self._pass_state.restored)
+            ):
+                self._pass_state.restored.add(self._thread_key)
                 await self._write(log)
         return last_id
 
     @property
-    def latest(self) -> Any:
+    def latest_config(self) -> Any:
         """The config that selects the call's newest checkpoint; None if the call has written nothing."""
         configurable = {"thread_id": self._configurable.get("thread_id"), "checkpoint_ns": self._namespace}
         return {"configurable": configurable} if self._log.entries else None
 
     @property
-    def in_memory(self) -> OwnSaver:
+    def in_memory(self) -> TemporarySaver:
         """The in-memory checkpointer, as of the last read. Reading from it makes no step."""
         return self._local
 
-    def resuming(self, given: Any) -> Any:
+    def with_saved_interrupt_ids(self, given: Any) -> Any:
         """Return the input for the call. If it answers interrupts by id, use the ids that the saved thread has."""
         if not isinstance(given, Command) or not isinstance(given.resume, dict):
             return given
-        resume = {self._pass.first_ids.get(key, key): answer for key, answer in given.resume.items()}
+        resume = {self._pass_state.first_ids.get(key, key): answer for key, answer in given.resume.items()}
         return Command(graph=given.graph, update=given.update, resume=resume, goto=given.goto)
 
     def suspend(self) -> None:
         """Note that the call's stream is yielding a chunk. The code may now read the thread, or abandon the stream."""
-        self._pass.suspended.append(self)
+        self._pass_state.suspended.append(self)
 
     def proceed(self) -> None:
         """Note that the code has asked for the stream's next chunk, which ends `suspend`."""
-        self._pass.suspended.remove(self)
+        self._pass_state.suspended.remove(self)
 
     async def write_unfinished(self) -> None:
         """Write the checkpoints so far without a step, unless the thread has newer ones, as it does on replay."""
-        ids = {entry["id"] for log in (*self._bases, self._log) for entry in log.entries}
-        if self._log.entries and await self._head() in (None, *ids):
+        ids = {entry["id"] for log in (*self._read_logs, self._log) for entry in log.entries}
+        if self._log.entries and await self._head_id() in (None, *ids):
             await self._write(self._log)
 
-    async def _head(self) -> str | None:
+    async def _head_id(self) -> str | None:
         """Return the id of the thread's newest checkpoint in the user's checkpointer, or None if it has none."""
         newest = await self.saver.aget_tuple(self._config(self._namespace, None))
         return None if newest is None else newest.checkpoint["id"]
 
     async def _write(self, log: CheckpointLog) -> None:
         """Write a log to the user's checkpointer, preceded by any checkpoints that were read and that it now lacks."""
-        for base in self._bases:
+        for base in self._read_logs:
             last_entry = base.entries[-1] if base.entries else None
             if (
                 last_entry

@@ -23,7 +23,7 @@ from osprotocol.protocol.timeout import Timeout
 
 T = TypeVar("T")
 _timeouts: ContextVar[TimedCalls | None] = ContextVar("osprotocol_langgraph_timeouts", default=None)
-_undos: ContextVar[list[Callable[[], None]] | None] = ContextVar("osprotocol_langgraph_undos", default=None)
+_timeout_callbacks: ContextVar[list[Callable[[], None]] | None] = ContextVar("osprotocol_langgraph_undos", default=None)
 """The callbacks that `on_call_timeout` has registered for the running `timed_call`."""
 
 
@@ -57,7 +57,7 @@ async def timed_call(call: Callable[[], Awaitable[T]]) -> T:
 
     async def guarded_call() -> T:
         # If a tool runs an agent, that agent's calls count toward this call and get no timeouts of their own.
-        with setting(_timeouts, None), setting(_undos, callbacks), stopping_nested_nodes():
+        with setting(_timeouts, None), setting(_timeout_callbacks, callbacks), stopping_nested_nodes():
             return await call()
 
     try:
@@ -70,6 +70,6 @@ async def timed_call(call: Callable[[], Awaitable[T]]) -> T:
 
 def on_call_timeout(callback: Callable[[], None]) -> None:
     """Register a callback for a timeout of the running `timed_call`, if any. The call itself only sees a cancel."""
-    callbacks = _undos.get()
+    callbacks = _timeout_callbacks.get()
     if callbacks is not None:
         callbacks.append(callback)

@@ -26,18 +26,18 @@ from osprotocol._runtime.adapters import ChangeTracker
 from osprotocol.agents._hosted import setting, this_run
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.answers import Answers
-from osprotocol.agents._langgraph.keys import Calls, ModelCall, model_call
+from osprotocol.agents._langgraph.keys import NodeCalls, RequestedCall, current_requested_call
 from osprotocol.agents._langgraph.servers import server_of
-from osprotocol.agents._langgraph.state import digest_of, with_state, without_state
+from osprotocol.agents._langgraph.state import digest_of, resolve_state_references, with_state_references
 from osprotocol.agents._langgraph.store import StepStore
-from osprotocol.agents._langgraph.values import GraphValues
-from osprotocol.agents._mcp_sessions import call_on
+from osprotocol.agents._langgraph.values import GraphCodec
+from osprotocol.agents._mcp_sessions import call_checking_session
 
 # This module overrides a private method of `ToolNode`. The public hook, `awrap_tool_call`, would displace the user's
 # synchronous wrapper, and would turn unhandled errors into results.
 require_internal(hasattr(ToolNode, "_arun_one"), "langgraph-prebuilt", "ToolNode._arun_one")
 require_internal(hasattr(ToolNode, "_extract_state"), "langgraph-prebuilt", "ToolNode._extract_state")
-_VALUES = GraphValues()
+_VALUES = GraphCodec()
 node_tools: ContextVar[NodeTools] = ContextVar("osprotocol_langgraph_tools")
 
 
@@ -57,7 +57,7 @@ class NodeTools:
         name: the name of the node's step.
         calls: names the calls and finds their records.
         answers: the answers to the node's interrupts.
-        roots: the live objects that tools may change, by names such as ``context`` and ``state['cart']``.
+        live_objects: the live objects that tools may change, by names such as ``context`` and ``state['cart']``.
         send: writes to the graph's state, and records the write with the step.
         effects: the effects that are stored with the step; see `NodeStep` in `steps.py`.
         running: a future for each concurrent execution of this node, which completes when that execution ends. An agent
@@ -66,19 +66,19 @@ class NodeTools:
     """
 
     name: str
-    calls: Calls
+    calls: NodeCalls
     answers: Answers
-    roots: dict[str, Any]
+    live_objects: dict[str, Any]
     send: Callable[[Any], None]
     effects: dict[str, list[Any]]
     running: set[asyncio.Future[None]]
-    _skipped: list[ModelCall] = field(default_factory=list)
+    _skipped: list[RequestedCall] = field(default_factory=list)
 
     @cached_property
-    def _shared(self) -> dict[str, ChangeTracker]:
-        """A change tracker for each of the `roots`, by name."""
+    def _trackers(self) -> dict[str, ChangeTracker]:
+        """A change tracker for each of the `live_objects`, by name."""
         run = this_run()
-        return {name: run.track_changes(name, root, reports_losses=True) for name, root in self.roots.items()}
+        return {name: run.track_changes(name, root, reports_losses=True) for name, root in self.live_objects.items()}
 
     async def invoke(self, node: Any, state: Any, config: Any) -> Any:
         """Run a `ToolNode` and return its update.
@@ -98,15 +98,17 @@ class NodeTools:
             raise
 
     async def _invoke(self, node: Any, state: Any, config: Any) -> Any:
-        """Run a copy of a `ToolNode` whose calls go through `_result`. If one call raises, wait for the others."""
+        """Run a copy of a `ToolNode` whose calls go through `_run_or_skip`. If one call raises, wait for the others."""
         node_copy, call_indexes, tasks = copy.copy(node), count(), set[Any]()
 
         # `ToolNode` calls this for every tool call before it awaits any. It is not async, so all finished calls are
         # known before the first tool runs.
         def begin(asked: Any, *args: Any) -> Awaitable[Any]:
-            call = self._find(f"{next(call_indexes)} {digest_of([asked['name'], asked['args']])}", asked)
+            call = self._find_call(f"{next(call_indexes)} {digest_of([asked['name'], asked['args']])}", asked)
             server = server_of(node.tools_by_name.get(asked["name"]))
-            return self._result(call, partial(call_on, server, partial(node._arun_one, asked, *args)), state, tasks)
+            return self._run_or_skip(
+                call, partial(call_checking_session, server, partial(node._arun_one, asked, *args)), state, tasks
+            )
 
         # `afunc` is bound to the original node, so bind it again to the copy.
         node_copy._arun_one, node_copy.afunc = begin, MethodType(node.afunc.__func__, node_copy)
@@ -116,20 +118,24 @@ class NodeTools:
             await asyncio.gather(*tasks - {asyncio.current_task()}, return_exceptions=True)
             raise
 
-    def _find(self, record_id: str, tool_call: Any) -> ModelCall:
+    def _find_call(self, record_id: str, tool_call: Any) -> RequestedCall:
         """Return the call with this record id, creating it on first use.
 
         The call counts as finished if its record has a result, and the answers that it used are still the same. A fork
         of the run may have other answers.
         """
-        if record_id not in self.calls.by_place:
-            call = self.calls.by_place[record_id] = ModelCall(record_id, tool_call, self.calls.visit.record(record_id))
+        if record_id not in self.calls.requested_by_record_id:
+            call = self.calls.requested_by_record_id[record_id] = RequestedCall(
+                record_id, tool_call, self.calls.visit.call_record(record_id)
+            )
             if "result" in (fields := call.record.fields) and self.answers.use(fields["used"].get("answers", ())):
                 call.is_finished, call.used = True, fields["used"]
                 self._skipped.append(call)
-        return self.calls.by_place[record_id]
+        return self.calls.requested_by_record_id[record_id]
 
-    async def _result(self, call: ModelCall, run: Callable[[], Awaitable[Any]], state: Any, tasks: set[Any]) -> Any:
+    async def _run_or_skip(
+        self, call: RequestedCall, run: Callable[[], Awaitable[Any]], state: Any, tasks: set[Any]
+    ) -> Any:
         """Return the recorded result of a finished call, or else call `run` and commit the result to the record.
 
         `tasks` collects the asyncio tasks of all calls, so that `_invoke` can wait for them.
@@ -138,35 +144,35 @@ class NodeTools:
         # The first call to get here repeats the changes of all skipped calls, in the order in which they finished.
         skipped, self._skipped = self._skipped, []
         for skipped_call in sorted(skipped, key=lambda skipped_call: skipped_call.record.fields["order"]):
-            self._restore(skipped_call)
+            self._repeat_effects(skipped_call)
         if isinstance(store := get_runtime().store, StepStore):
             await store.restore(self.effects["writes"])
         if call.is_finished:
-            return with_state(_VALUES.load(call.record.fields["result"]), state)
-        for change_tracker in self._shared.values():
+            return resolve_state_references(_VALUES.load(call.record.fields["result"]), state)
+        for change_tracker in self._trackers.values():
             # Concurrent calls must be watched to tell their changes apart. For a single call, `begin` is cheaper.
-            if len(self.calls.by_place) > 1:
-                run = partial(change_tracker.watch, call.place, run)
+            if len(self.calls.requested_by_record_id) > 1:
+                run = partial(change_tracker.watch, call.record_id, run)
             else:
-                change_tracker.begin(call.place)
-        with setting(model_call, call):
+                change_tracker.begin(call.record_id)
+        with setting(current_requested_call, call):
             result = await run()
         committed = call.record.commit(
-            result=_VALUES.dump(without_state(result, state)),
+            result=_VALUES.dump(with_state_references(result, state)),
             used=call.used,
             changes={
                 name: changes
-                for name, tracker in self._shared.items()
-                if (changes := tracker.record(call.place, self.name))
+                for name, tracker in self._trackers.items()
+                if (changes := tracker.record(call.record_id, self.name))
             },
-            order=sum(other_call.is_finished for other_call in self.calls.by_place.values()),
+            order=sum(other_call.is_finished for other_call in self.calls.requested_by_record_id.values()),
             execution=self.calls.visit.executions,
         )
         call.is_finished = True
         await asyncio.wrap_future(committed)
         return result
 
-    def _restore(self, call: ModelCall) -> None:
+    def _repeat_effects(self, call: RequestedCall) -> None:
         """Repeat the side effects of a skipped call on the live objects, the store and the state.
 
         Which changes to live objects are missing depends on why the node runs again:
@@ -182,7 +188,7 @@ class NodeTools:
             self.effects["writes"] += call.used.get("writes", ())
         for name, changes in call.record.fields["changes"].items():
             if is_lost or (name.startswith("state") and info and info.node_attempt == 1):
-                self._shared[name].apply(changes, has_displaced_steps=is_lost)
+                self._trackers[name].apply(changes, has_displaced_steps=is_lost)
         for writes in call.used.get("sent", ()):
             self.send(_VALUES.load(writes))
         for _ in call.used.get("effects", ()):

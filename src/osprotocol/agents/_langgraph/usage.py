@@ -17,7 +17,12 @@ from osprotocol.agents._prices import spend
 from osprotocol.agents._usage import warn_of_missing_usage
 from osprotocol.context import CurrentStep
 
-_PROVIDERS = {"google_genai": "google", "google_vertexai": "google", "bedrock_converse": "aws", "mistralai": "mistral"}
+_PRICE_NAME_BY_PROVIDER = {
+    "google_genai": "google",
+    "google_vertexai": "google",
+    "bedrock_converse": "aws",
+    "mistralai": "mistral",
+}
 """Maps LangChain's name for a provider to its name in the price list, where the two differ."""
 
 
@@ -45,12 +50,12 @@ def spend_on(step: CurrentStep, message: BaseMessage, model: str | None = None) 
         output_tokens=max(usage["output_tokens"], usage["total_tokens"] - usage["input_tokens"]),
         cache_read_tokens=input_details.get("cache_read") or 0,
         cache_write_tokens=input_details.get("cache_creation") or 0,
-        provider=_PROVIDERS.get(provider, provider),
+        provider=_PRICE_NAME_BY_PROVIDER.get(provider, provider),
         usd=usage.get("total_cost"),  # 0 for an answer from LangChain's cache
     )
 
 
-class _Meter(BaseCallbackHandler):
+class _UsageMeter(BaseCallbackHandler):
     """A LangChain callback handler that charges each chat model response to a step."""
 
     raise_error = run_inline = True
@@ -70,11 +75,11 @@ class _Meter(BaseCallbackHandler):
                 spend_on(self._step, first.message, model)
 
 
-_meter: ContextVar[_Meter | None] = ContextVar("osprotocol_langchain_meter", default=None)
+_meter: ContextVar[_UsageMeter | None] = ContextVar("osprotocol_langchain_meter", default=None)
 # LangChain adds the handler in this variable, if there is one, to the callbacks of everything that starts.
 register_configure_hook(_meter, inheritable=False)
 
 
 def metering(step: CurrentStep) -> AbstractContextManager[None]:
     """Charge each chat model call that starts in the block to a step. In nested blocks, a call counts only once."""
-    return setting(_meter, _Meter(step))
+    return setting(_meter, _UsageMeter(step))

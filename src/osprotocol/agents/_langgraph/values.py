@@ -2,7 +2,7 @@
 
 These results have no declared type, so the stored form says what each value is. Plain JSON stays as it is. Anything
 else becomes a dict with a tag, such as ``{"langchain": "tuple", "items": [1, 2]}``. Journals contain these forms, so
-`GraphValues.load` must keep reading all of them.
+`GraphCodec.load` must keep reading all of them.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidValueError, OSProtocolError
 
-_KIND = "langchain"
+_TAG_KEY = "langchain"
 """The key that holds the tag of a stored value."""
-_MESSAGES = frozenset(
+_MESSAGE_CLASSES = frozenset(
     getattr(messages, f"{role}Message{part}")
     for role in ("AI", "Chat", "Function", "Human", "System", "Tool")
     for part in ("", "Chunk")
@@ -27,7 +27,7 @@ _MESSAGES = frozenset(
 """The message classes that LangChain's `messages_from_dict` can rebuild from their ``type``."""
 
 
-class GraphValues(StepCodec[Any]):
+class GraphCodec(StepCodec[Any]):
     """The codec for values of a graph. It preserves their types, and stores messages in LangChain's own form."""
 
     def dump(self, value: Any) -> Any:
@@ -41,7 +41,7 @@ class GraphValues(StepCodec[Any]):
             return [self.load(element) for element in data]
         if not isinstance(data, dict):
             return data
-        match data.get(_KIND):
+        match data.get(_TAG_KEY):
             case "message":
                 return messages.messages_from_dict([data])[0]
             case "command":
@@ -66,7 +66,7 @@ class GraphValues(StepCodec[Any]):
                 return {name: self.load(element) for name, element in data.items()}
 
 
-class WithEffects(GraphValues):
+class EffectsCodec(GraphCodec):
     """The codec for one step that returns a dict. It stores the step's side effects with its result or its error.
 
     Args:
@@ -86,7 +86,7 @@ class WithEffects(GraphValues):
             for name, stored in data["effects"].items():
                 self._effects[name][:] = stored
             data = {name: value for name, value in data.items() if name != "effects"}
-        return GraphValues().load(data)
+        return GraphCodec().load(data)
 
     def dump_error(self, error: Exception) -> Any:
         """Return the error together with the effects, or None to have the error stored in the default way."""
@@ -107,24 +107,24 @@ def _dump(value: Any, path: str) -> Any:
     kind: Any = type(value)
     if kind is list or kind is tuple:
         items = [_dump(element, f"{path}[{index}]") for index, element in enumerate(value)]
-        return items if kind is list else {_KIND: "tuple", "items": items}
+        return items if kind is list else {_TAG_KEY: "tuple", "items": items}
     if kind is dict and all(type(name) is str for name in value):
         dumped_by_name = {name: _dump(element, f"{path}.{name}") for name, element in value.items()}
         # A dict that happens to have the tag's key is wrapped, so that it is not mistaken for a tagged value.
-        return {_KIND: "dict", "items": dumped_by_name} if _KIND in dumped_by_name else dumped_by_name
-    if kind in _MESSAGES and _is_json(data := dict(value)):
-        return {_KIND: "message", "type": value.type, "data": data}
+        return {_TAG_KEY: "dict", "items": dumped_by_name} if _TAG_KEY in dumped_by_name else dumped_by_name
+    if kind in _MESSAGE_CLASSES and _is_json(data := dict(value)):
+        return {_TAG_KEY: "message", "type": value.type, "data": data}
     if kind is Command:
         return {
-            _KIND: "command",
+            _TAG_KEY: "command",
             "fields": _dump({field.name: getattr(value, field.name) for field in fields(value)}, path),
         }
     if kind is Send:
         options = {} if value.timeout is None else {"timeout": _dump(value.timeout, path)}
-        return {_KIND: "send", "node": value.node, "arg": _dump(value.arg, f"{path}.arg"), **options}
+        return {_TAG_KEY: "send", "node": value.node, "arg": _dump(value.arg, f"{path}.arg"), **options}
     if kind is Overwrite:
-        return {_KIND: "overwrite", "value": _dump(value.value, f"{path}.value")}
-    return _leaf(value, path)
+        return {_TAG_KEY: "overwrite", "value": _dump(value.value, f"{path}.value")}
+    return _dump_other(value, path)
 
 
 def _is_json(value: Any) -> bool:
@@ -136,13 +136,13 @@ def _is_json(value: Any) -> bool:
     return value is None or (type(value) in (str, int, float, bool) and dump_tagged(value) is value)
 
 
-def _leaf(value: Any, path: str) -> Any:
+def _dump_other(value: Any, path: str) -> Any:
     """Return any other value in osprotocol's general tagged form, or unchanged if it needs no tag."""
     try:
         data = dump_tagged(value)
     except UnstorableError as error:
         raise _unstorable(path, f"{error}; give data instead, such as its id") from None
-    return data if data is value else {_KIND: "value", "value": data}
+    return data if data is value else {_TAG_KEY: "value", "value": data}
 
 
 def _unstorable(path: str, problem: str) -> InvalidValueError:

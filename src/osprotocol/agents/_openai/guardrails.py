@@ -21,10 +21,10 @@ from agents import FunctionTool, ToolGuardrailFunctionOutput, ToolInputGuardrail
 from osprotocol._runtime.adapters import PastOperation, digest_of_text
 from osprotocol.agents._calls import BLOCKED, CallRecord
 from osprotocol.agents._guards import Guards, objection, warn_of_objection
-from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope
+from osprotocol.agents._openai.scope import AgentScope, ToolCall, current_scope
 
 
-class _Guardrail(Guards):
+class _GuardrailRun(Guards):
     """One run of a guardrail for a call. Only the decision's ``behavior`` is recorded, not its ``output_info``."""
 
     def dump(self, result: Any) -> Any:
@@ -51,7 +51,7 @@ def _recorded(run: Callable[..., Any]) -> Any:
     async def recorded(guardrail: Any, data: Any) -> Any:
         if (scope := current_scope()) is None:
             return await run(guardrail, data)
-        call = ToolCall.of_text(data.context.tool_name, data.context.tool_call_id, data.context.tool_arguments)
+        call = ToolCall.from_text(data.context.tool_name, data.context.tool_call_id, data.context.tool_arguments)
         record, is_input = scope.record_of(call), isinstance(guardrail, ToolInputGuardrail)
 
         async def ask() -> Any:
@@ -69,8 +69,8 @@ def _recorded(run: Callable[..., Any]) -> Any:
             has_passed = record.key is not None or ("verdicts" in record.fields and not scope.is_granted(call))
             return ToolGuardrailFunctionOutput.allow(decision.output_info) if has_passed else decision
 
-        stage, name = "input" if is_input else _stage_of(data.output), _name_of(guardrail)
-        decision = await _Guardrail(record, call.tool, f"{stage} {name}").run(ask)
+        stage, name = "input" if is_input else _output_stage(data.output), _name_of(guardrail)
+        decision = await _GuardrailRun(record, call.tool, f"{stage} {name}").run(ask)
         if decision.behavior["type"] == "reject_content" and stage not in record.fields:
             record.update_after_replay(**{stage: [name, decision.behavior["message"]]})
         return decision
@@ -78,7 +78,7 @@ def _recorded(run: Callable[..., Any]) -> Any:
     return recorded
 
 
-def _stage_of(output: Any) -> str:
+def _output_stage(output: Any) -> str:
     """Return the field of a call's record for decisions about this particular output."""
     return f"output {digest_of_text(str(output), errors='replace')}"
 
@@ -101,12 +101,12 @@ def as_filtered(record: CallRecord, tool: FunctionTool, output: Any) -> Any:
     A guardrail that still exists gets the real output, and repeats its recorded decision itself.
     """
     name, message = (
-        record.fields.get(_stage_of(output), (None, output)) if "guards" in record.fields else (None, output)
+        record.fields.get(_output_stage(output), (None, output)) if "guards" in record.fields else (None, output)
     )
     return output if any(_name_of(guardrail) == name for guardrail in tool.tool_output_guardrails or ()) else message
 
 
-def objection_to(scope: Scope, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> str | None:
+def objection_to(scope: AgentScope, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> str | None:
     """Return the message for the model if an objection blocks a call, or None if the call may proceed.
 
     `execution` returns the journal's records of the call. A call that has any is replayed despite an objection. The

@@ -31,40 +31,42 @@ from pydantic_core import to_jsonable_python
 from osprotocol.agents import _calls
 from osprotocol.agents._calls import ModelToolCall
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded, record_of
-from osprotocol.agents._openai.proxies import Proxy, Substitute, substitute
-from osprotocol.agents._openai.scope import Scope, ToolCall
+from osprotocol.agents._openai.proxies import Proxy, Substitute, register_substitutes
+from osprotocol.agents._openai.scope import AgentScope, ToolCall
 from osprotocol.agents._prices import spend
-from osprotocol.agents._transcript import Said
+from osprotocol.agents._transcript import StreamedMessage
 from osprotocol.agents._usage import UsageRequest
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError
 
-_COUNTS = ("input_tokens", "output_tokens", "total_tokens")
-_FAILED = ("response.failed", "response.incomplete", "response.error", "error")
+_TOKEN_COUNT_FIELDS = ("input_tokens", "output_tokens", "total_tokens")
+_FAILURE_EVENT_TYPES = ("response.failed", "response.incomplete", "response.error", "error")
 """The types of the stream events that mean that a response has failed."""
 
 
 def install() -> None:
     """Register the proxies that turn model requests into steps during `run_agent`."""
-    substitute(Agent, model=_ModelInSteps.of)
-    substitute(RunConfig, model=_configured(_ModelInSteps), model_provider=_configured(_ProviderInSteps))
-    substitute(RetryDecision, delay=_delay)
+    register_substitutes(Agent, model=_ModelInSteps.wrap)
+    register_substitutes(
+        RunConfig, model=_config_substitute(_ModelInSteps), model_provider=_config_substitute(_ProviderInSteps)
+    )
+    register_substitutes(RetryDecision, delay=_retry_delay)
 
 
-def _configured(proxy: type[Proxy]) -> Substitute:
+def _config_substitute(proxy: type[Proxy]) -> Substitute:
     """Return the substitute for a field of `RunConfig`, which wraps the field's value in the class `proxy`."""
 
-    def read(scope: Scope, config: RunConfig, value: Any) -> Any:
+    def read(scope: AgentScope, config: RunConfig, value: Any) -> Any:
         # Old releases only: up to late 0.1 (62416b8), an agent that was used as a tool made no steps for the models in
         # a `RunConfig` of its own.
         is_inner_config = config.model_provider is not scope.options.provider
-        return value if is_inner_config and is_old_journal() else proxy.of(scope, config, value)
+        return value if is_inner_config and is_old_journal() else proxy.wrap(scope, config, value)
 
     return read
 
 
-def _delay(scope: Scope, decision: RetryDecision, delay: float | None) -> float | None:
+def _retry_delay(scope: AgentScope, decision: RetryDecision, delay: float | None) -> float | None:
     """Return the delay before the SDK retries a request, which is 0 if the journal already has that retry."""
     return 0.0 if is_recorded(scope.step_name("model", None), None) else delay
 
@@ -94,13 +96,13 @@ class _ModelInSteps(Proxy):
 
         async def ask() -> ModelResponse:
             if self._scope.transcript.stream:
-                response = _response_of(await self._events(args, kwargs))
+                response = _response_of(await self._collect_events(args, kwargs))
             else:
                 response = await self._target.get_response(*args, **kwargs)
             self._spend(response.usage)
             return response
 
-        return await self._step(ask, _Responses())
+        return await self._request_as_step(ask, _Responses())
 
     async def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
         """Yield the events of a response, but only after the step has stored them all.
@@ -112,14 +114,14 @@ class _ModelInSteps(Proxy):
         self._scope.transcript.stream = self._scope.options.streams
 
         async def ask() -> list[Any]:
-            events = await self._events(args, kwargs)
+            events = await self._collect_events(args, kwargs)
             self._spend(_response_of(events).usage)
             return events
 
-        for event in await self._step(ask, _Events()):
+        for event in await self._request_as_step(ask, _EventsCodec()):
             yield event
 
-    async def _step(self, request: Callable[[], Awaitable[Any]], codec: StepCodec[Any]) -> Any:
+    async def _request_as_step(self, request: Callable[[], Awaitable[Any]], codec: StepCodec[Any]) -> Any:
         """Execute or replay a request as a step, and start the scope's next turn with the response.
 
         Return what `request` returns, which is a `ModelResponse` or a list of stream events.
@@ -134,13 +136,13 @@ class _ModelInSteps(Proxy):
         response = _response_of(step_result) if isinstance(step_result, list) else step_result
         scope.response, scope.outputs, scope.objections, scope.turn = response.output, {}, {}, scope.turn + 1
         said = _said_in(response)
-        scope.calls = _calls.Response([scope.turn, response.response_id], said.calls)
+        scope.calls = _calls.ResponseCalls([scope.turn, response.response_id], said.calls)
         # A replayed step has made no draft, so tell the transcript what an earlier pass has streamed.
         if recorded is not None and not transcript.unsettled:
             transcript.revise(transcript.replayed(recorded), said, is_sent=True)
         return step_result
 
-    async def _events(self, args: Any, kwargs: Any) -> list[Any]:
+    async def _collect_events(self, args: Any, kwargs: Any) -> list[Any]:
         """Stream a response from the model and return all its events. Send its text to the run's stream, if enabled."""
         transcript = self._scope.transcript
         if not transcript.stream:
@@ -192,7 +194,7 @@ class _ModelInSteps(Proxy):
         )
 
 
-def _said_in(response: ModelResponse) -> Said:
+def _said_in(response: ModelResponse) -> StreamedMessage:
     """Return the text of a response and the tool calls in it that this process has to execute."""
     text, calls = "", []
     for item in map(_dump, response.output):
@@ -205,10 +207,10 @@ def _said_in(response: ModelResponse) -> Said:
             arguments = (
                 raw_arguments
                 if isinstance(raw_arguments, dict)
-                else ToolCall.of_text(name, "", str(raw_arguments or "")).arguments
+                else ToolCall.from_text(name, "", str(raw_arguments or "")).arguments
             )
             calls.append(ModelToolCall(item["call_id"], name, arguments))
-    return Said(text, calls)
+    return StreamedMessage(text, calls)
 
 
 def _response_of(events: list[Any]) -> ModelResponse:
@@ -218,7 +220,7 @@ def _response_of(events: list[Any]) -> ModelResponse:
         ModelBehaviorError: the response has failed or is incomplete.
     """
     for event in events:
-        if event.type in _FAILED:
+        if event.type in _FAILURE_EVENT_TYPES:
             reason = getattr(event, "response", None)
             reason = event if reason is None else reason.error or reason.incomplete_details
             raise ModelBehaviorError(f"the response of the model ended with {event.type}: {reason}")
@@ -252,14 +254,14 @@ def dump_usage(usage: Usage | RequestUsage) -> dict[str, Any]:
 
 def load_usage(data: dict[str, Any]) -> Usage:
     """Build a `Usage` from the result of `dump_usage` or from a provider's usage data."""
-    entries = [RequestUsage(**_tokens(entry)) for entry in data.get("request_usage_entries", ())]
-    return Usage(requests=data.get("requests", 0), request_usage_entries=entries, **_tokens(data))
+    entries = [RequestUsage(**_token_fields(entry)) for entry in data.get("request_usage_entries", ())]
+    return Usage(requests=data.get("requests", 0), request_usage_entries=entries, **_token_fields(data))
 
 
-def _tokens(data: dict[str, Any]) -> dict[str, Any]:
+def _token_fields(data: dict[str, Any]) -> dict[str, Any]:
     """Return the token fields of a usage object, with zeros for those that the data lacks."""
     usage, empty = ResponseUsage.model_construct(**data), Usage()
-    return {name: getattr(usage, name) or 0 for name in _COUNTS} | {
+    return {name: getattr(usage, name) or 0 for name in _TOKEN_COUNT_FIELDS} | {
         name: getattr(usage, name) or getattr(empty, name) for name in ("input_tokens_details", "output_tokens_details")
     }
 
@@ -284,7 +286,7 @@ class _Stream(BaseModel):
     events: list[ResponseStreamEvent]
 
 
-class _Events(StepCodec[list[Any]]):
+class _EventsCodec(StepCodec[list[Any]]):
     """The codec for the events of a streamed response."""
 
     def dump(self, value: list[Any]) -> Any:

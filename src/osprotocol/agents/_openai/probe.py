@@ -66,14 +66,14 @@ def _probe(interceptor: object) -> str:
 async def _bypassed_fields() -> list[str]:
     """Run the scripted agent, and return the fields whose stand-ins the SDK has not called."""
     stand_in_by_field: dict[str, _StandIn] = {}
-    # `Proxy.of` needs nothing of a scope but its cache of proxies.
+    # `Proxy.wrap` needs nothing of a scope but its cache of proxies.
     scope: Any = SimpleNamespace(proxies={})
 
     def substitute(owner: Any, name: str, value: Any) -> Any:
         field = f"{type(owner).__name__}.{name}"
         if field not in _CALL_BY_FIELD:
             return value
-        stand_in_by_field[field] = _StandIn.of(scope, owner, value)
+        stand_in_by_field[field] = _StandIn.wrap(scope, owner, value)
         return stand_in_by_field[field]
 
     # Create the tools before reads are intercepted, as a user's code does.

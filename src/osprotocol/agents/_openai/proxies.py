@@ -1,9 +1,9 @@
 """Intercepts the OpenAI Agents SDK's calls of models and tools without changing the user's objects.
 
 The SDK has no middleware. It also passes its agents and tools to hooks and results, so users would notice modified
-copies. Instead, `substitute` patches ``__getattribute__`` on the SDK's dataclasses. When the SDK's own code reads a
-registered field during `run_agent`, it gets a *substitute*, usually a `Proxy` that makes steps. All other code gets the
-real value.
+copies. Instead, `register_substitutes` patches ``__getattribute__`` on the SDK's dataclasses. When the SDK's own code
+reads a registered field during `run_agent`, it gets a *substitute*, usually a `Proxy` that makes steps. All other code
+gets the real value.
 
 `models.py` and `tools.py` register the fields, and `probe.py` checks that the interception works.
 """
@@ -18,9 +18,9 @@ from dataclasses import fields
 from typing import Any
 
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._openai.scope import Scope, current_scope
+from osprotocol.agents._openai.scope import AgentScope, current_scope
 
-Substitute = Callable[[Scope, Any, Any], Any]
+Substitute = Callable[[AgentScope, Any, Any], Any]
 """A function that takes the scope, the object being read and the field's value, and returns what the SDK gets."""
 _substitutes_by_class: dict[type, dict[str, Substitute]] = {}
 probe_substitute: ContextVar[Callable[[Any, str, Any], Any] | None] = ContextVar("osprotocol_probe", default=None)
@@ -36,13 +36,13 @@ class Proxy:
         target: the real value, such as the tool's function.
     """
 
-    def __init__(self, scope: Scope, owner: Any, target: Any) -> None:
+    def __init__(self, scope: AgentScope, owner: Any, target: Any) -> None:
         self._scope = scope
         self._owner = owner
         self._target = target
 
     @classmethod
-    def of(cls, scope: Scope, owner: Any, target: Any) -> Any:
+    def wrap(cls, scope: AgentScope, owner: Any, target: Any) -> Any:
         """Return the scope's proxy for a field's value. None and strings, such as model names, are returned unchanged.
 
         The proxy is cached, because the SDK checks that an attribute stays the same object.
@@ -70,7 +70,7 @@ async def awaited(result: Any) -> Any:
     return await result if inspect.isawaitable(result) else result
 
 
-def substitute(cls: Any, **substitutes: Substitute) -> None:
+def register_substitutes(cls: Any, **substitutes: Substitute) -> None:
     """Register what the SDK reads during `run_agent` for fields of one of its dataclasses, given by field name.
 
     Raises:

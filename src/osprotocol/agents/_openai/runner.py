@@ -2,8 +2,8 @@
 
 A call of `Runner.run` in a workflow's code is one of three kinds:
 
-- The current `Scope` expects it, because it comes from `run_agent` or from an agent that is used as a tool. It runs in
-  that scope.
+- The current `AgentScope` expects it, because it comes from `run_agent` or from an agent that is used as a tool. It
+  runs in that scope.
 - A guardrail, hook or other callback makes it during `run_agent`. It gets a new scope and its own `ctx.host`.
 - Any other call is not durable, and causes a warning.
 
@@ -19,12 +19,12 @@ from agents import Agent, Runner, RunResult, RunResultStreaming, RunState
 
 from osprotocol._runtime.adapters import about
 from osprotocol.agents._hosted import is_old_journal, setting, warn
-from osprotocol.agents._openai.scope import Scope, current_scope, scope
-from osprotocol.agents._openai.sessions import SessionInSteps, problem_of, watch
+from osprotocol.agents._openai.scope import AgentScope, current_scope, scope_variable
+from osprotocol.agents._openai.sessions import DurableSession, durability_problem_of, warn_of_direct_writes
 from osprotocol.agents._openai.warnings import NOT_DURABLE
 from osprotocol.context import current_context
 
-_NESTED = "Runner.run"
+_NESTED_RUN_KEY = "Runner.run"
 """The key of the `ctx.host` for an agent run that a guardrail, hook or other callback starts."""
 
 
@@ -35,21 +35,21 @@ def install() -> None:
     @functools.wraps(run)
     async def durable_run(cls: type[Runner], starting_agent: Agent[Any], input: Any, **options: Any) -> RunResult:
         outer_scope = current_scope()
-        if outer_scope is not None and _begins(outer_scope, starting_agent, options):
+        if outer_scope is not None and _claim_run(outer_scope, starting_agent, options):
             outer_scope.result = await run(cls, starting_agent, input, **options)
             return outer_scope.result
         # Old releases only: up to late 0.1, such a nested run made no steps, so their journals skip this branch.
         if outer_scope is not None and not is_old_journal():
-            inner = Scope(outer_scope.options, starting_agent.name, awaits_runner=True)
+            inner = AgentScope(outer_scope.options, starting_agent.name, expects_runner=True)
             with about([starting_agent.name, None if isinstance(input, RunState) else input]):
-                return await current_context().host(run_in(inner, starting_agent, input, options), key=_NESTED)
+                return await current_context().host(run_in(inner, starting_agent, input, options), key=_NESTED_RUN_KEY)
         # This does nothing outside a workflow's own code.
         warn(NOT_DURABLE)
-        with setting(scope, None):
+        with setting(scope_variable, None):
             return await run(cls, starting_agent, input, **options)
 
-    async def run_in(inner: Scope, agent: Agent[Any], input: Any, options: dict[str, Any]) -> RunResult:
-        scope.set(inner)
+    async def run_in(inner: AgentScope, agent: Agent[Any], input: Any, options: dict[str, Any]) -> RunResult:
+        scope_variable.set(inner)
         return await durable_run(Runner, agent, input, **options)
 
     @functools.wraps(run_streamed)
@@ -57,31 +57,33 @@ def install() -> None:
         cls: type[Runner], starting_agent: Agent[Any], *args: Any, **options: Any
     ) -> RunResultStreaming:
         active_scope = current_scope()
-        if active_scope is not None and _begins(active_scope, starting_agent, options):
+        if active_scope is not None and _claim_run(active_scope, starting_agent, options):
             active_scope.result = run_streamed(cls, starting_agent, *args, **options)
             return active_scope.result
         warn(NOT_DURABLE)
-        with setting(scope, None):
+        with setting(scope_variable, None):
             return run_streamed(cls, starting_agent, *args, **options)
 
     Runner.run = classmethod(cast("Any", durable_run))
     Runner.run_streamed = classmethod(cast("Any", durable_run_streamed))
 
 
-def _begins(current_run: Scope, agent: Agent[Any], options: dict[str, Any]) -> bool:
+def _claim_run(current_run: AgentScope, agent: Agent[Any], options: dict[str, Any]) -> bool:
     """Claim a call of the runner for the scope if the scope expects it, and return whether it does.
 
     If so, the session in `options` is replaced with a durable proxy, or a warning says why that is not possible.
     """
-    if not current_run.awaits_runner or agent.name != current_run.agent:
+    if not current_run.expects_runner or agent.name != current_run.agent:
         return False
-    current_run.awaits_runner = False
+    current_run.expects_runner = False
     if (session := options.get("session")) is not None:
         # Old releases only: up to late 0.1, only the session of the outermost agent was durable.
         is_old = is_old_journal() and current_run.options.agent != current_run.agent
-        if (problem := "was not in the release that began this run" if is_old else problem_of(session)) is None:
-            watch(session)
-            options["session"] = SessionInSteps.of(current_run, None, session)
+        if (
+            problem := "was not in the release that began this run" if is_old else durability_problem_of(session)
+        ) is None:
+            warn_of_direct_writes(session)
+            options["session"] = DurableSession.wrap(current_run, None, session)
         else:
             warn(f"the session of agent {agent.name!r} is not durable: it {problem}")
     return True

@@ -1,11 +1,12 @@
 """The state of one agent run of the OpenAI Agents SDK in a workflow, and the approval of its tool calls.
 
-`run_agent` creates a `Scope`, and so does each agent that runs inside it, for example as a tool. The proxies in
+`run_agent` creates a `AgentScope`, and so does each agent that runs inside it, for example as a tool. The proxies in
 `models.py` and `tools.py` use the scope to name their steps and to find the records of calls.
 
 A tool call is decided in one of two ways. If the tool has ``needs_approval``, the SDK ends its run with
-*interruptions*; `run_agent` then calls `Scope.settle`, and runs the agent again. Every call also passes `Scope.permit`
-just before it executes. That applies the policy, unless an earlier decision has left a *grant* for the call.
+*interruptions*; `run_agent` then calls `AgentScope.decide_interruptions`, and runs the agent again. Every call also
+passes `AgentScope.permit` just before it executes. That applies the policy, unless an earlier decision has left a
+*grant* for the call.
 """
 
 from __future__ import annotations
@@ -23,25 +24,25 @@ from agents.tool import get_function_tool_origin
 from pydantic_core import to_jsonable_python
 
 from osprotocol._runtime.adapters import PastOperation
-from osprotocol.agents._calls import CallRecord, ModelToolCall, Response
-from osprotocol.agents._decisions import Outcome, current_rule, decide, may_hold
+from osprotocol.agents._calls import CallRecord, ModelToolCall, ResponseCalls
+from osprotocol.agents._decisions import CallDecision, current_rule, decide, may_restrict
 from osprotocol.agents._hosted import (
     StepSettings,
     host_records,
+    is_host_recorded,
     is_hosted,
-    is_hosted_recorded,
     is_old_journal,
     is_recorded,
     step_records,
 )
 from osprotocol.agents._streaming import EVENTS, Stream
 from osprotocol.agents._transcript import Transcript
-from osprotocol.agents._verdicts import History, Verdict
+from osprotocol.agents._verdicts import CallHistory, CallVerdict
 from osprotocol.agents.policy import Allow, Policy, rule_for
 
 
 @dataclass(frozen=True)
-class Options:
+class AgentOptions:
     """The arguments of one `run_agent` call, and the state that all its scopes share.
 
     Attributes:
@@ -81,23 +82,23 @@ class ToolCall:
         id: distinguishes the call from others in its scope.
         arguments: the arguments by name. Input that is not a JSON object is under ``input``.
         schema: the JSON Schema of the arguments; None if people may not edit them.
-        is_broken: whether the arguments are invalid JSON, which the SDK will report to the model instead of running the
-            tool.
+        has_invalid_json: whether the arguments are invalid JSON, which the SDK will report to the model instead of
+            running the tool.
     """
 
     tool: str
     id: str
     arguments: dict[str, Any]
     schema: dict[str, Any] | None = None
-    is_broken: bool = False
+    has_invalid_json: bool = False
 
     @classmethod
-    def of_text(cls, name: str, id: str, text: str | None, tool: FunctionTool | None = None) -> ToolCall:
-        """Parse a call whose arguments the model wrote as text. `schema` and `is_broken` need the `tool`."""
+    def from_text(cls, name: str, id: str, text: str | None, tool: FunctionTool | None = None) -> ToolCall:
+        """Parse a call whose arguments the model wrote as text. `schema` and `has_invalid_json` need the `tool`."""
         try:
             parsed = json.loads(text or "{}")
         except ValueError:
-            return cls(name, id, {"input": text}, is_broken=tool is not None and _parses_arguments(tool))
+            return cls(name, id, {"input": text}, has_invalid_json=tool is not None and _parses_arguments(tool))
         arguments = parsed if isinstance(parsed, dict) else {"input": parsed}
         return cls(name, id, arguments, None if tool is None else tool.params_json_schema)
 
@@ -109,13 +110,13 @@ def _parses_arguments(tool: FunctionTool) -> bool:
 
 
 @dataclass(eq=False)
-class Scope:
+class AgentScope:
     """One `Runner.run`, together with the runs that continue it after approvals. Call ids are unique only in a scope.
 
     Attributes:
         options: shared with all scopes of the same `run_agent` call.
         agent: the name of the agent that the run starts with.
-        awaits_runner: whether the next `Runner.run` of that agent belongs to this scope; see `runner.py`.
+        expects_runner: whether the next `Runner.run` of that agent belongs to this scope; see `runner.py`.
         result: the result of the latest `Runner.run`, or None before there is one.
         interrupted: the scopes of agents used as tools that are waiting for approvals, by tool name and call id.
         notices: the text that will tell the model that a person has edited a call's arguments, by call id.
@@ -125,25 +126,25 @@ class Scope:
         calls: the records of the latest response's tool calls.
         objections: the message of a guardrail that has rejected a call, by call id. It matters on replay, if the
             guardrail had first allowed the call; see `guardrails.py`.
-        proxies: the cache of `Proxy.of`, by the ids of the owner and the target.
+        proxies: the cache of `Proxy.wrap`, by the ids of the owner and the target.
         transcript: what has been sent to the run's stream. As in the SDK, an inner agent sends nothing unless it has
             ``on_stream``.
         _grants: the decisions that `permit` has yet to use, by tool name and call id.
     """
 
-    options: Options
+    options: AgentOptions
     agent: str
-    awaits_runner: bool = False
+    expects_runner: bool = False
     result: RunResult | RunResultStreaming | None = None
-    interrupted: dict[tuple[str, str], Scope] = field(default_factory=dict)
+    interrupted: dict[tuple[str, str], AgentScope] = field(default_factory=dict)
     notices: dict[str, str] = field(default_factory=dict)
     response: list[Any] = field(default_factory=list)
     outputs: dict[str, Any] = field(default_factory=dict)
     turn: int = 0
-    calls: Response = field(default_factory=Response)
+    calls: ResponseCalls = field(default_factory=ResponseCalls)
     objections: dict[str, str] = field(default_factory=dict)
     proxies: dict[tuple[int, int], Any] = field(default_factory=dict)
-    _grants: dict[tuple[str, str], Outcome] = field(default_factory=dict)
+    _grants: dict[tuple[str, str], CallDecision] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.transcript = Transcript(agent=self.agent)
@@ -165,7 +166,7 @@ class Scope:
 
     def expect_runner(self) -> None:
         """Make the agent's next `Runner.run` belong to this scope."""
-        self.awaits_runner, self.result = True, None
+        self.expects_runner, self.result = True, None
 
     def step_name(self, part: str, call: object) -> str:
         """Return ``<agent>.<part>``, the name for the next step. `part` is ``model`` or a tool's name.
@@ -176,7 +177,7 @@ class Scope:
         outer = f"{self.options.agent}.{part}"
         return outer if self.agent == self.options.agent or is_recorded(outer, call) else f"{self.agent}.{part}"
 
-    def grant(self, tool: str, call_id: str, decision: Outcome) -> None:
+    def grant(self, tool: str, call_id: str, decision: CallDecision) -> None:
         """Store a decision, so that `permit` returns it once for this call instead of deciding again."""
         self._grants[tool, call_id] = decision
 
@@ -184,7 +185,7 @@ class Scope:
         """Return whether a call has an unused grant, which means that it was decided before its guardrails ran."""
         return (call.tool, call.id) in self._grants
 
-    async def permit(self, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> Outcome:
+    async def permit(self, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> CallDecision:
         """Decide whether a call that the SDK is about to execute may run, asking people if the policy requires it.
 
         `execution` returns the journal's records of the call's execution, if an earlier pass has begun it.
@@ -193,47 +194,49 @@ class Scope:
         granted = self._grants.pop((call.tool, call.id), None)
         if granted is not None:
             return granted
-        if call.is_broken:
+        if call.has_invalid_json:
             # There is nothing to approve, because the SDK will only report the invalid arguments to the model.
-            return Outcome(True, call.arguments)
-        was_unasked = call.id in self.options.allowed_ids and may_hold(policy, call.tool)
+            return CallDecision(True, call.arguments)
+        was_unasked = call.id in self.options.allowed_ids and may_restrict(policy, call.tool)
         return await self._decide(
             policy, call, self.record_of(call), execution, is_guarded=False, was_unasked=was_unasked
         )
 
-    async def settle(self, state: RunState[Any]) -> None:
+    async def decide_interruptions(self, state: RunState[Any]) -> None:
         """Decide all calls at which the SDK has stopped for approval, and write the decisions into its `state`."""
         items = state.get_interruptions()
-        waiting = self._waiting()
-        decisions = await asyncio.gather(*(self._ask(item, waiting) for item in items))
+        waiting = self._inner_interruptions()
+        decisions = await asyncio.gather(*(self._decide_interruption(item, waiting) for item in items))
         for item, decision in zip(items, decisions, strict=True):
             if decision.allowed:
                 state.approve(item)
             else:
                 state.reject(item, rejection_message=decision.notice)
 
-    def _waiting(self) -> list[tuple[object, Scope, str]]:
+    def _inner_interruptions(self) -> list[tuple[object, AgentScope, str]]:
         """Return the calls at which agents used as tools have stopped, at any depth.
 
         The SDK lists these calls among the outer run's interruptions, without saying where they come from. Each entry
         has the call's `_identity`, the scope that it belongs to, and the id of this scope's tool call that leads there.
         """
-        entries: list[tuple[object, Scope, str]] = []
+        entries: list[tuple[object, AgentScope, str]] = []
         for (_, outer_call_id), inner_scope in self.interrupted.items():
             assert inner_scope.result is not None
-            inner_entries = inner_scope._waiting()
+            inner_entries = inner_scope._inner_interruptions()
             entries += [
-                (_identity(item), _claim(inner_entries, item, inner_scope)[0], outer_call_id)
+                (_identity(item), _pop_owner(inner_entries, item, inner_scope)[0], outer_call_id)
                 for item in inner_scope.result.interruptions
             ]
         return entries
 
-    async def _ask(self, item: ToolApprovalItem, waiting: list[tuple[object, Scope, str]]) -> Outcome:
-        """Decide one interruption, and grant an allowed call in the scope that it belongs to; see `_waiting`."""
-        owning_scope, outer_call_id = _claim(waiting, item, self)
+    async def _decide_interruption(
+        self, item: ToolApprovalItem, waiting: list[tuple[object, AgentScope, str]]
+    ) -> CallDecision:
+        """Decide one interruption, and grant an allowed call in its own scope; see `_inner_interruptions`."""
+        owning_scope, outer_call_id = _pop_owner(waiting, item, self)
         call, step_call_ids = _call_of(item)
         # A policy function is not called with invalid arguments. The empty policy applies the default rule.
-        policy = {} if call.is_broken and callable(self.options.policy) else self.options.policy
+        policy = {} if call.has_invalid_json and callable(self.options.policy) else self.options.policy
 
         def execution() -> list[PastOperation]:
             # The call's step is in the nested `ctx.host` that continues the inner agent, so look up that host instead.
@@ -260,7 +263,7 @@ class Scope:
         *,
         is_guarded: bool,
         was_unasked: bool,
-    ) -> Outcome:
+    ) -> CallDecision:
         """Apply the policy to a call, or replay the recorded decision, and return the outcome.
 
         Args:
@@ -276,19 +279,19 @@ class Scope:
         if was_unasked and is_old_journal():
             # In an old journal, the plain id may be the key of the `ctx.host` of an agent that is used as a tool.
             host_key = f"{call.id} asked"
-            if execution() and not is_hosted_recorded(host_key):
+            if execution() and not is_host_recorded(host_key):
                 self.options.allowed_ids.add(call.id)
-                return Outcome(True, call.arguments)
+                return CallDecision(True, call.arguments)
 
-        def history(arguments: dict[str, Any]) -> History:
+        def history(arguments: dict[str, Any]) -> CallHistory:
             # These are the records of the approval, of the call's execution, and of the next request to the model.
-            return History(host_records(host_key), execution(), step_records(self.step_name("model", None), None))
+            return CallHistory(host_records(host_key), execution(), step_records(self.step_name("model", None), None))
 
         rule = current_rule(policy, call.tool, call.arguments, is_guarded=is_guarded)
-        verdict = Verdict(policy, call.tool, call.arguments, rule, call.id, history, record)
+        verdict = CallVerdict(policy, call.tool, call.arguments, rule, call.id, history, record)
         decision = await decide(verdict, host_key, call.schema)
         assert decision is not None  # `decide` returns None only outside a workflow.
-        if decision.allowed and (is_guarded or may_hold(policy, call.tool)):
+        if decision.allowed and (is_guarded or may_restrict(policy, call.tool)):
             self.options.allowed_ids.add(call.id)
         return decision
 
@@ -298,9 +301,9 @@ def _identity(item: ToolApprovalItem) -> object:
     return id(item.agent), item.name, item.call_id, item.arguments
 
 
-def _claim(
-    waiting: list[tuple[object, Scope, str]], item: ToolApprovalItem, default_scope: Scope
-) -> tuple[Scope, str | None]:
+def _pop_owner(
+    waiting: list[tuple[object, AgentScope, str]], item: ToolApprovalItem, default_scope: AgentScope
+) -> tuple[AgentScope, str | None]:
     """Remove an interruption's entry from `waiting`, and return its scope and the id of the call that leads there.
 
     If there is no entry, the interruption is that of `default_scope` itself, and the id is None.
@@ -313,7 +316,7 @@ def _claim(
 
 
 def _call_of(item: ToolApprovalItem) -> tuple[ToolCall, list[str]]:
-    """Return the call that people are asked about, and the ids with which `Scope.permit` will be called for it."""
+    """Return the call that people are asked about, and the ids with which `AgentScope.permit` will be called for it."""
     name, id = item.name or "", item.call_id or ""
     raw = to_jsonable_python(item.raw_item, exclude_none=True, fallback=str)
     if raw.get("type") == "shell_call":
@@ -327,13 +330,13 @@ def _call_of(item: ToolApprovalItem) -> tuple[ToolCall, list[str]]:
         return ToolCall(name, id, {"input": raw.get("input")}), [id]
     tools = (tool for tool in item.agent.tools if isinstance(tool, FunctionTool))
     tool = next((tool for tool in tools if tool.qualified_name == item.qualified_name), None)
-    return ToolCall.of_text(name, id, item.arguments, tool), [id]
+    return ToolCall.from_text(name, id, item.arguments, tool), [id]
 
 
-scope: ContextVar[Scope | None] = ContextVar("osprotocol_openai_scope", default=None)
+scope_variable: ContextVar[AgentScope | None] = ContextVar("osprotocol_openai_scope", default=None)
 
 
-def current_scope() -> Scope | None:
+def current_scope() -> AgentScope | None:
     """Return the scope of the running agent, or None outside `run_agent` and inside steps."""
-    active_scope = scope.get()
+    active_scope = scope_variable.get()
     return active_scope if active_scope is not None and is_hosted() else None

@@ -2,7 +2,7 @@
 
 A session stores a conversation's history outside the run. The SDK reads the history before an agent starts and appends
 to it as the agent proceeds. Without steps, a replay would read a history that already has the run's own items, and
-would add those items again. `_openai/runner.py` therefore passes the SDK a `SessionInSteps` in place of the user's
+would add those items again. `_openai/runner.py` therefore passes the SDK a `DurableSession` in place of the user's
 session.
 """
 
@@ -23,25 +23,25 @@ from osprotocol.agents._hosted import (
     INTERRUPTED,
     as_step,
     has_steps,
-    keeps_stopped_turn,
+    should_save_stopped_turn,
     warn,
     warn_of_calls,
     without_warning,
 )
 from osprotocol.agents._openai.proxies import Proxy, awaited
-from osprotocol.agents._openai.scope import Scope
+from osprotocol.agents._openai.scope import AgentScope
 from osprotocol.context import Context, current_context, current_step
 
 _METHODS = ("get_items", "add_items", "pop_item", "clear_session")
 """The methods of the SDK's `Session` protocol. The first reads, and the others write."""
 
-_writes_in_memory: WeakKeyDictionary[SQLiteSession, set[str]] = WeakKeyDictionary()
+_applied_keys_by_session: WeakKeyDictionary[SQLiteSession, set[str]] = WeakKeyDictionary()
 """For each in-memory session, the idempotency keys of the steps whose writes that session object contains."""
-_checked: WeakKeyDictionary[Context, set[str]] = WeakKeyDictionary()
+_checked_ids_by_context: WeakKeyDictionary[Context, set[str]] = WeakKeyDictionary()
 """For each pass, the ids of the sessions that have already been checked for lost items."""
 
 
-def problem_of(session: Session) -> str | None:
+def durability_problem_of(session: Session) -> str | None:
     """Return why a session cannot be made durable, as a phrase for a message, or None if it can be."""
     if is_openai_responses_compaction_aware_session(session):
         return "compacts its history by a state that a restart loses; pass the session below it, and compact in a step"
@@ -56,14 +56,14 @@ def problem_of(session: Session) -> str | None:
     return None
 
 
-def watch(session: Session) -> None:
+def warn_of_direct_writes(session: Session) -> None:
     """Patch a session so that it warns when workflow code writes to it directly, outside a step."""
     for name in _METHODS[1:]:
         text = f"session.{name}() in the workflow's own code is not durable, so each replay repeats it"
         warn_of_calls(session, name, f"{text}; call it in a step")
 
 
-async def save_stopped(scope: Scope, session: Session | None) -> None:
+async def save_stopped(scope: AgentScope, session: Session | None) -> None:
     """Add the tool calls that a cancellation has interrupted, and their results, to the session.
 
     The SDK stores a model response and its tool results only after all the calls have ended. Without this function, the
@@ -72,8 +72,8 @@ async def save_stopped(scope: Scope, session: Session | None) -> None:
     calls = [item for item in scope.response if item.type == "function_call"]
     name = stopped_turn_name("session.add_items")
     call_ids = [call.call_id for call in calls]
-    # `keeps_stopped_turn` is false if this pass is over, or if it replays a release that did not make this step.
-    if session is None or not calls or not keeps_stopped_turn(name, call_ids):
+    # `should_save_stopped_turn` is false if this pass is over, or if it replays a release that did not make this step.
+    if session is None or not calls or not should_save_stopped_turn(name, call_ids):
         return
     response_items = [item.model_dump(mode="json", exclude_unset=True, warnings=False) for item in scope.response]
     results = [ItemHelpers.tool_call_output_item(call, scope.outputs.get(call.call_id, INTERRUPTED)) for call in calls]
@@ -90,7 +90,7 @@ async def save_stopped(scope: Scope, session: Session | None) -> None:
     await as_step(name, call_ids, write, raises=(Exception,))
 
 
-class SessionInSteps(Proxy):
+class DurableSession(Proxy):
     """A proxy for a session, whose reads and writes are steps.
 
     A replay gets the history that the first pass read, and does not repeat a write. The exception is an in-memory
@@ -99,9 +99,9 @@ class SessionInSteps(Proxy):
     """
 
     _target: Session
-    _is_replayed = False
+    _was_last_step_replayed = False
     """Whether the most recent session step was replayed from the journal instead of being executed."""
-    _latest: Sequence[Any] = ()
+    _last_items: Sequence[Any] = ()
     """The last items of the history, as far as this run has read or written them. Empty if they are unknown."""
 
     def __getattr__(self, name: str) -> Any:
@@ -126,30 +126,30 @@ class SessionInSteps(Proxy):
             return to_jsonable_python(await awaited(call()))
 
         items: list[Any] = await self._step("get_items", read, call)
-        self._latest = items[:]
+        self._last_items = items[:]
         return items
 
     async def _write(self, method: str, call: functools.partial[Any]) -> Any:
         """Make a writing call as a step, and return its result. `method` is the name of the session's method."""
         items = to_jsonable_python(call.args[0]) if method == "add_items" else []
-        applied_keys = _writes_in_memory.setdefault(self._target, set()) if self._is_in_memory else set()
+        applied_keys = _applied_keys_by_session.setdefault(self._target, set()) if self._is_in_memory else set()
         # If the previous step was replayed, the earlier pass may have crashed in this step, after it had added the
         # items.
-        may_be_interrupted = self._is_replayed
+        may_be_interrupted = self._was_last_step_replayed
 
         async def write() -> Any:
-            is_already_added = may_be_interrupted and await self._has_gained(items, call.keywords)
+            is_already_added = may_be_interrupted and await self._has_appended(items, call.keywords)
             result = None if is_already_added else await awaited(call())
             applied_keys.add(current_step().idempotency_key)
             return {"write": current_step().idempotency_key, "result": to_jsonable_python(result)}
 
         outcome = await self._step(method, write, call)
         # After `pop_item` or `clear_session`, the end of the history is unknown.
-        self._latest = [*self._latest, *items] if items else ()
+        self._last_items = [*self._last_items, *items] if items else ()
         if self._is_in_memory and outcome["write"] not in applied_keys:
             applied_keys.add(outcome["write"])
             await awaited(call())  # The step was replayed, but this session object is new and lacks the write.
-        elif self._is_replayed and items and not self._is_in_memory:
+        elif self._was_last_step_replayed and items and not self._is_in_memory:
             await self._warn_if_empty(call.keywords)
         return outcome["result"]
 
@@ -158,7 +158,7 @@ class SessionInSteps(Proxy):
 
         `options` are the keyword arguments that the SDK passed to the session. Each session is checked once per pass.
         """
-        session_id, checked_ids = self._target.session_id, _checked.setdefault(current_context(), set())
+        session_id, checked_ids = self._target.session_id, _checked_ids_by_context.setdefault(current_context(), set())
         # An empty session is no surprise if the run itself has removed items.
         if session_id in checked_ids or has_steps((".session.clear_session", ".session.pop_item")):
             return
@@ -174,10 +174,10 @@ class SessionInSteps(Proxy):
         `call` is the SDK's call of the session. Only its arguments are used here.
         """
         name, wrapper = f"{self._scope.agent}.session.{method}", call.keywords.get("wrapper")
-        self._is_replayed = True
+        self._was_last_step_replayed = True
 
         async def run() -> Any:
-            self._is_replayed = False
+            self._was_last_step_replayed = False
             return await body()
 
         # A session that gets the SDK's `RunContextWrapper` may change the user's context, so record such changes.
@@ -186,13 +186,13 @@ class SessionInSteps(Proxy):
         # The step needs no call id (None): a session's calls follow one another.
         return await as_step(name, None, run, raises=(Exception,), shared=shared, content=content)
 
-    async def _has_gained(self, items: list[Any], options: dict[str, Any]) -> bool:
+    async def _has_appended(self, items: list[Any], options: dict[str, Any]) -> bool:
         """Return whether an interrupted try has already appended `items` to the session.
 
         That is assumed if the history ends in these items. If it was known to end in equal items beforehand, the
         comparison proves nothing, so the result is False and the items are added.
         """
-        if not items or self._latest[-len(items) :] == items:
+        if not items or self._last_items[-len(items) :] == items:
             return False
         return bool(await awaited(self._target.get_items(limit=len(items), **options)) == items)
 

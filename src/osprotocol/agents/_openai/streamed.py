@@ -30,7 +30,7 @@ class StreamedRun:
         """The events that have yet to be read. None marks the end of the stream."""
         self._task: asyncio.Task[Any] | None = None
         self._result: RunResultStreaming | None = None
-        self._stop: str | None = None
+        self._cancel_mode: str | None = None
         """The mode that was passed to `cancel`, or None if the run was not cancelled."""
 
     def __getattr__(self, name: str) -> Any:
@@ -41,11 +41,11 @@ class StreamedRun:
     @property
     def is_complete(self) -> bool:
         """Whether the agent has ended, or was cancelled with the mode ``immediate``."""
-        return self._stop == "immediate" or (self._task is not None and self._task.done())
+        return self._cancel_mode == "immediate" or (self._task is not None and self._task.done())
 
     def cancel(self, mode: Literal["immediate", "after_turn"] = "immediate") -> None:
         """Stop the agent, immediately or after its current turn."""
-        self._stop = mode
+        self._cancel_mode = mode
         if self._result is not None:
             self._result.cancel(mode)
         if self._task is not None and mode == "immediate":
@@ -59,11 +59,11 @@ class StreamedRun:
         if self._task is None:
             if self.is_complete:
                 return
-            self._task = asyncio.create_task(self._drive(self._run))
+            self._task = asyncio.create_task(self._drive(self._run_once))
             self._task.add_done_callback(lambda _: self._events.put_nowait(None))
         try:
             while (event := await self._events.get()) is not None:
-                if self._stop != "immediate":
+                if self._cancel_mode != "immediate":
                     yield event
         except asyncio.CancelledError:
             # The reader was cancelled. Stop the agent too, and wait for its cleanup.
@@ -73,14 +73,14 @@ class StreamedRun:
             raise
         self._events.put_nowait(None)  # Restore the end marker, so that another reader does not wait forever.
         # Raise the task's error, unless it is the cancellation that `cancel` asked for.
-        if not (self._stop and self._task.cancelled()):
+        if not (self._cancel_mode and self._task.cancelled()):
             self._task.result()
 
-    async def _run(self, *args: Any, **options: Any) -> RunResultStreaming:
+    async def _run_once(self, *args: Any, **options: Any) -> RunResultStreaming:
         """Run the agent until it ends or needs an approval, like `Runner.run`, and queue its events."""
         result = self._result = Runner.run_streamed(*args, **options)
         # `cancel` was called before this result existed, for example during an approval.
-        if self._stop is not None:
+        if self._cancel_mode is not None:
             result.cancel("after_turn")
         async for event in result.stream_events():
             self._events.put_nowait(event)

@@ -54,7 +54,7 @@ from pydantic_core import to_jsonable_python
 
 from osprotocol._runtime.adapters import PastOperation
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
-from osprotocol.agents._decisions import Outcome
+from osprotocol.agents._decisions import CallDecision
 from osprotocol.agents._hosted import (
     as_step,
     host_records,
@@ -66,12 +66,12 @@ from osprotocol.agents._hosted import (
 )
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._limit_keys import UserCall
-from osprotocol.agents._limits import asks_to_pause, refuse_limit
-from osprotocol.agents._mcp_sessions import call_on, note_finished_call
+from osprotocol.agents._limits import asks_to_pause, reject_limit
+from osprotocol.agents._mcp_sessions import call_checking_session, note_finished_call
 from osprotocol.agents._openai.guardrails import as_filtered, earlier_rejection, objection_to
 from osprotocol.agents._openai.models import dump_usage, load_usage
-from osprotocol.agents._openai.proxies import Proxy, awaited, substitute
-from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope, scope
+from osprotocol.agents._openai.proxies import Proxy, awaited, register_substitutes
+from osprotocol.agents._openai.scope import AgentScope, ToolCall, current_scope, scope_variable
 from osprotocol.agents._openai.servers import server_of
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_context, current_step
@@ -79,7 +79,7 @@ from osprotocol.errors import InvalidOptionError
 
 _OUTPUT, _USAGE, _TEXT = "osp:output", "osp:usage", "osp:text"
 """The keys of the envelope in which `_ToolStep.dump` stores a result that is more than plain JSON."""
-_Outcome = tuple[Any, dict[str, Any]]
+_OutputAndUsage = tuple[Any, dict[str, Any]]
 """The output of a tool, and the token usage that the tool added, as JSON data."""
 
 
@@ -90,13 +90,13 @@ def install() -> None:
     require_internal(closure.keys() >= {"agent", "on_handoff"}, "openai-agents", "the variables of handoff()")
     require_internal(hasattr(ItemHelpers, "tool_call_output_item"), "openai-agents", "tool_call_output_item")
     # Each function is called as ``function(scope, owner, real_value)``, and returns what the SDK reads instead.
-    substitute(Agent, tools=_checked)
-    substitute(FunctionTool, on_invoke_tool=_FunctionInSteps.of, timeout_seconds=_timeout)
-    substitute(CustomTool, on_invoke_tool=_CustomInSteps.of)
-    substitute(ShellTool, executor=_ShellInSteps.of)
-    substitute(LocalShellTool, executor=_ShellInSteps.of)
-    substitute(ApplyPatchTool, editor=_EditorInSteps.of)
-    substitute(Handoff, on_invoke_handoff=_HandoffInSteps.of)
+    register_substitutes(Agent, tools=_check_tools)
+    register_substitutes(FunctionTool, on_invoke_tool=_FunctionToolProxy.wrap, timeout_seconds=_runner_timeout)
+    register_substitutes(CustomTool, on_invoke_tool=_CustomToolProxy.wrap)
+    register_substitutes(ShellTool, executor=_ShellExecutorProxy.wrap)
+    register_substitutes(LocalShellTool, executor=_ShellExecutorProxy.wrap)
+    register_substitutes(ApplyPatchTool, editor=_PatchEditorProxy.wrap)
+    register_substitutes(Handoff, on_invoke_handoff=_HandoffProxy.wrap)
     ItemHelpers.tool_call_output_item = staticmethod(partial(_output_item, ItemHelpers.tool_call_output_item))
 
 
@@ -116,22 +116,22 @@ def _output_item(make: Callable[..., Any], /, *args: Any, **options: Any) -> Any
     return item
 
 
-def _timeout(scope: Scope, tool: FunctionTool, seconds: float | None) -> float | None:
+def _runner_timeout(scope: AgentScope, tool: FunctionTool, seconds: float | None) -> float | None:
     """Return the timeout that the SDK's runner should apply to a tool: None, unless the tool runs an agent.
 
     Other tools are timed inside their step, by `invoke_function_tool`. That way the wait for an approval does not
     count, and a replay has the same outcome.
     """
-    return None if _agent_of(tool) is None else seconds
+    return None if _agent_name_of(tool) is None else seconds
 
 
-def _agent_of(tool: FunctionTool) -> str | None:
+def _agent_name_of(tool: FunctionTool) -> str | None:
     """Return the name of the agent behind a tool made by `Agent.as_tool`, or None for any other tool."""
     origin = get_function_tool_origin(tool)
     return origin.agent_name if origin is not None and origin.type is ToolOriginType.AGENT_AS_TOOL else None
 
 
-def _checked(scope: Scope, agent: Agent[Any], tools: list[Tool]) -> list[Tool]:
+def _check_tools(scope: AgentScope, agent: Agent[Any], tools: list[Tool]) -> list[Tool]:
     """Return an agent's tools unchanged, after rejecting a `ComputerTool` and warning of a sandbox."""
     if isinstance(agent, SandboxAgent):
         warn(f"the sandbox of agent {agent.name!r} is not durable: a replay starts a new one; run it inside one step")
@@ -148,7 +148,7 @@ class _Reported(Exception):
     """Carries the text that the model gets after the last try of a tool has failed, as ``args[0]``."""
 
 
-class _ToolStep(StepCodec[_Outcome]):
+class _ToolStep(StepCodec[_OutputAndUsage]):
     """The step for one tool call, and the codec of that step.
 
     The step records the output with its Python types, the token usage that the tool adds, and the tool's changes to the
@@ -157,23 +157,27 @@ class _ToolStep(StepCodec[_Outcome]):
     Attributes:
         name: the name of the step, ``AGENT.TOOL``.
         settings: the options of the step, such as ``retry``.
-        report: the tool's latest error and the text that the model should get for it, or None. `_raising` sets it, and
-            `dump_error` stores the text.
+        reported_error: the tool's latest error and the text that the model should get for it, or None.
+            `_with_raised_errors` sets it, and `dump_error` stores the text.
     """
 
     def __init__(
-        self, scope: Scope, call: ToolCall, context: RunContextWrapper[Any], function: Callable[..., Any] | None = None
+        self,
+        scope: AgentScope,
+        call: ToolCall,
+        context: RunContextWrapper[Any],
+        function: Callable[..., Any] | None = None,
     ) -> None:
         self.name = scope.step_name(call.tool, call.id)
         self.settings = settings_of(scope.options.tools, call.tool, function)
-        self.report: tuple[Exception, Any] | None = None
-        self._call, self._record, self._context = call.id, scope.record_of(call), context
+        self.reported_error: tuple[Exception, Any] | None = None
+        self._call_id, self._record, self._context = call.id, scope.record_of(call), context
         self._transcript = scope.transcript
         self._user_call = UserCall(call.tool, function, schema=call.schema, injected={"ctx": context})
 
     def records(self) -> list[PastOperation]:
         """Return the record of this step if the journal has one to replay or reuse, or else an empty list."""
-        return step_records(self.name, self._call)
+        return step_records(self.name, self._call_id)
 
     async def run(self, body: Callable[[], Any], arguments: dict[str, Any], *, is_filtered: bool = False) -> Any:
         """Execute or replay the step, and return the tool's output, or the text that reports its failure.
@@ -185,16 +189,16 @@ class _ToolStep(StepCodec[_Outcome]):
         """
         context, user_call = self._context, self._user_call._replace(kwargs=arguments)
 
-        async def measured() -> _Outcome:
-            self._record.keep_key(current_step().idempotency_key)
+        async def measured() -> _OutputAndUsage:
+            self._record.store_key(current_step().idempotency_key)
             if not isinstance(context, ToolContext):
                 return await awaited(body()), {}
             # Each call has its own `ToolContext`, but concurrent calls share one `Usage`. Give this call a private
             # copy, to measure only its own additions. They reach the shared object after the step, on replay too.
-            usage, before = context.usage, _copy_of(context.usage)
-            context.usage = _copy_of(usage)
+            usage, before = context.usage, _copy_usage(context.usage)
+            context.usage = _copy_usage(usage)
             try:
-                return await awaited(body()), _added(before, context.usage)
+                return await awaited(body()), _added_usage(before, context.usage)
             finally:
                 context.usage = usage
 
@@ -202,7 +206,7 @@ class _ToolStep(StepCodec[_Outcome]):
         try:
             output, added_data = await as_step(
                 self.name,
-                self._call,
+                self._call_id,
                 measured,
                 codec=self,
                 settings=self.settings,
@@ -215,7 +219,7 @@ class _ToolStep(StepCodec[_Outcome]):
         # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own
         # result.
         if self._record.key is None and not is_filtered:
-            self._transcript.skip_result(self._call)
+            self._transcript.skip_result(self._call_id)
         if added_data:
             entries = context.usage.request_usage_entries[:]
             context.usage.add(added_usage := load_usage(added_data))
@@ -223,7 +227,7 @@ class _ToolStep(StepCodec[_Outcome]):
             context.usage.request_usage_entries[:] = entries + added_usage.request_usage_entries
         return output
 
-    def dump(self, value: _Outcome) -> Any:
+    def dump(self, value: _OutputAndUsage) -> Any:
         """Return the output itself if it is plain JSON and no usage was added, or else an envelope.
 
         The envelope has the output with type tags under `_OUTPUT`, and may have the usage under `_USAGE` and a fallback
@@ -244,7 +248,7 @@ class _ToolStep(StepCodec[_Outcome]):
             stored[_TEXT] = str(output)
         return stored
 
-    def load(self, data: Any) -> _Outcome:
+    def load(self, data: Any) -> _OutputAndUsage:
         if not (isinstance(data, dict) and _OUTPUT in data):
             return data, {}
         try:
@@ -262,7 +266,11 @@ class _ToolStep(StepCodec[_Outcome]):
 
     def dump_error(self, error: Exception) -> Any:
         """Return the model's text for an error that has one, or None to store the error in the default way."""
-        return {_OUTPUT: dump_tagged(self.report[1])} if self.report and self.report[0] is error else None
+        return (
+            {_OUTPUT: dump_tagged(self.reported_error[1])}
+            if self.reported_error and self.reported_error[0] is error
+            else None
+        )
 
     def load_error(self, data: Any) -> Exception:
         return _Reported(load_tagged(data[_OUTPUT]))
@@ -277,13 +285,13 @@ def _is_plain(value: Any) -> bool:
     return value is None or type(value) in (str, int, bool) or (type(value) is float and math.isfinite(value))
 
 
-def _copy_of(usage: Usage) -> Usage:
+def _copy_usage(usage: Usage) -> Usage:
     copied = copy.copy(usage)
     copied.request_usage_entries = usage.request_usage_entries[:]
     return copied
 
 
-def _added(before: Usage, after: Usage) -> dict[str, Any]:
+def _added_usage(before: Usage, after: Usage) -> dict[str, Any]:
     """Return the usage that was added between two snapshots, as JSON data. It is empty if nothing was added."""
     if after == before:
         return {}
@@ -299,7 +307,7 @@ def _difference(old: Any, new: Any) -> Any:
     return new - (old or 0) if isinstance(new, int) else new
 
 
-class _FunctionInSteps(Proxy):
+class _FunctionToolProxy(Proxy):
     """The proxy for `FunctionTool.on_invoke_tool`. MCP tools and agents used as tools are function tools too."""
 
     _owner: FunctionTool
@@ -322,19 +330,19 @@ class _FunctionInSteps(Proxy):
         if running_step() is not None:
             return await self._target(context, text)
         tool = self._owner
-        call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
-        agent_name, record = _agent_of(tool), self._scope.record_of(call)
+        call = ToolCall.from_text(tool.name, context.tool_call_id, text, tool)
+        agent_name, record = _agent_name_of(tool), self._scope.record_of(call)
         # An input guardrail rejected this call in an earlier pass. That stands even if a deploy has removed the
         # guardrail.
         if (rejection := earlier_rejection(record)) is not None:
-            return await _past_the_schema(tool, context, rejection, is_denied=True)
+            return await _exempt_from_schema(tool, context, rejection, is_denied=True)
         step = _ToolStep(self._scope, call, context, getattr(tool, "__wrapped__", None))
         # This function looks up whether the call has already begun. An agent runs in a `ctx.host` instead of a step.
         find_execution = step.records if agent_name is None else partial(host_records, call.id)
         decision = await self._scope.permit(call, find_execution)
         # A guardrail that allowed the call at first may object on replay. That stops the call if it has not begun.
         if decision.allowed and (objection := objection_to(self._scope, call, find_execution)) is not None:
-            decision = Outcome(False, call.arguments, objection)
+            decision = CallDecision(False, call.arguments, objection)
         # An approver has edited the arguments. `_output_item` passes the notice on to the model.
         if decision.arguments != call.arguments:
             text, self._scope.notices[call.id] = json.dumps(decision.arguments), decision.notice
@@ -355,31 +363,31 @@ class _FunctionInSteps(Proxy):
         # Keep the output in case the run stops, unless guardrails have yet to check it.
         if not tool.tool_output_guardrails:
             self._scope.outputs[call.id] = filtered_output
-        return await _past_the_schema(
+        return await _exempt_from_schema(
             tool, context, filtered_output, is_denied=not decision.allowed or filtered_output is not output
         )
 
     async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
         """Call the real tool, with its timeout and error handling. This is the body of the step."""
-        tool = _raising(self._owner, step)
+        tool = _with_raised_errors(self._owner, step)
         invoke = partial(invoke_function_tool, function_tool=tool, context=context, arguments=text)
-        return await call_on(server_of(self._owner), invoke)
+        return await call_checking_session(server_of(self._owner), invoke)
 
-    async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: Outcome) -> Any:
+    async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: CallDecision) -> Any:
         """Run an agent that is used as a tool, in a nested `ctx.host` with its own scope, and return its output.
 
         The call is not a step, because the inner agent makes its own steps. If that agent stops for an approval, the
         SDK calls the tool again after the decision, and the second call continues with the same inner scope.
         """
         outer, tool_and_call_id = self._scope, (self._owner.name, context.tool_call_id)
-        refuse_limit(
+        reject_limit(
             tool_and_call_id[0], outer.options.tools.get(tool_and_call_id[0], {}).get("limit"), "it runs an agent"
         )
-        inner = outer.interrupted.pop(tool_and_call_id, None) or Scope(outer.options, agent)
+        inner = outer.interrupted.pop(tool_and_call_id, None) or AgentScope(outer.options, agent)
         inner.expect_runner()
 
         async def run() -> Any:
-            scope.set(inner)
+            scope_variable.set(inner)
             return await self._target(context, text)
 
         output = await current_context().host(run(), key=context.tool_call_id)
@@ -405,7 +413,7 @@ def _with_arguments(context: ToolContext[Any], text: str) -> ToolContext[Any]:
     return ToolContext.from_agent_context(context, context.tool_call_id, tool_arguments=text, **copied_fields)
 
 
-def _raising(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
+def _with_raised_errors(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
     """Return a copy of a tool that raises the errors that its step must see, to retry or to pause a limit.
 
     The SDK passes a tool's error to the tool's failure function. It gives the model the returned text, or raises the
@@ -419,13 +427,13 @@ def _raising(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
             return text  # A retry would not help: only the model can correct its arguments.
         if not (step.settings.get("retry") or asks_to_pause(error)):
             return text
-        step.report = None if text is None else (error, text)
+        step.reported_error = None if text is None else (error, text)
         return None
 
     return set_function_tool_failure_error_function(copy.copy(tool), note)
 
 
-async def _past_the_schema(tool: FunctionTool, context: ToolContext[Any], output: Any, *, is_denied: bool) -> Any:
+async def _exempt_from_schema(tool: FunctionTool, context: ToolContext[Any], output: Any, *, is_denied: bool) -> Any:
     """Return `output`, after exempting it from the tool's output schema if it is an error text or a denial.
 
     The SDK validates outputs against ``output_json_schema``, which such a text would fail. Text that does not look like
@@ -449,7 +457,7 @@ def _closure_of(invoke: Any) -> dict[str, Any]:
     return {name: value for function in functions for name, value in inspect.getclosurevars(function).nonlocals.items()}
 
 
-class _HandoffInSteps(Proxy):
+class _HandoffProxy(Proxy):
     """The proxy for `Handoff.on_invoke_handoff`, which makes the user's ``on_handoff`` callback a step.
 
     The real function calls ``on_handoff`` and returns the agent that takes over. A replay must return that agent
@@ -467,7 +475,7 @@ class _HandoffInSteps(Proxy):
 
         name = self._owner.tool_name
         settings, shared = settings_of(self._scope.options.tools, name), {"context": context.context}
-        user_call = UserCall(name, kwargs=ToolCall.of_text(name, "", text).arguments)
+        user_call = UserCall(name, kwargs=ToolCall.from_text(name, "", text).arguments)
         await as_step(
             f"{self._scope.agent}.{name}",
             text,
@@ -480,7 +488,7 @@ class _HandoffInSteps(Proxy):
         return closure["agent"]
 
 
-class _LocalInSteps(Proxy):
+class _LocalToolProxy(Proxy):
     """The base of the proxies for custom, shell and patch tools. Approvers cannot edit their arguments."""
 
     async def _run(
@@ -501,26 +509,28 @@ class _LocalInSteps(Proxy):
         return await step.run(body, arguments) if decision.allowed else denied(decision.notice)
 
 
-class _CustomInSteps(_LocalInSteps):
+class _CustomToolProxy(_LocalToolProxy):
     """The proxy for `CustomTool.on_invoke_tool`, whose input is free text."""
 
     async def __call__(self, context: ToolContext[Any], text: str) -> Any:
         return await self._run(context.tool_call_id, {"input": text}, context, lambda: self._target(context, text))
 
 
-class _ShellInSteps(_LocalInSteps):
+class _ShellExecutorProxy(_LocalToolProxy):
     """The proxy for the executor of a `ShellTool` or `LocalShellTool`."""
 
     async def __call__(self, request: Any) -> Any:
-        action = _given(to_jsonable_python(request.data.action))
+        action = _without_none_values(to_jsonable_python(request.data.action))
         return await self._run(request.data.call_id, action, request.ctx_wrapper, lambda: self._target(request))
 
 
-class _EditorInSteps(_LocalInSteps):
+class _PatchEditorProxy(_LocalToolProxy):
     """The proxy for the editor of an `ApplyPatchTool`. Each file operation is a step."""
 
     async def _edit(self, operation: ApplyPatchOperation) -> Any:
-        arguments = _given({name: getattr(operation, name) for name in ("type", "path", "diff", "move_to")})
+        arguments = _without_none_values(
+            {name: getattr(operation, name) for name in ("type", "path", "diff", "move_to")}
+        )
         return await self._run(
             # The SDK gives an editor no call id, so the path serves as the id.
             operation.path,
@@ -533,5 +543,5 @@ class _EditorInSteps(_LocalInSteps):
     create_file = update_file = delete_file = _edit
 
 
-def _given(arguments: dict[str, Any]) -> dict[str, Any]:
+def _without_none_values(arguments: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in arguments.items() if value is not None}

@@ -12,7 +12,7 @@ import sys
 from osprotocol._runtime.adapters import watch_library_tasks
 from osprotocol.agents._hosted import warn
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._openai.scope import scope
+from osprotocol.agents._openai.scope import scope_variable
 
 NOT_DURABLE = (
     "Runner.run and Runner.run_streamed are not durable: a replay repeats their requests and their tools; "
@@ -25,12 +25,12 @@ for _module in _RUNNER_MODULES:
 _WATCHED_MODULES = (*_RUNNER_MODULES, "agents.run_internal.run_cancellation")
 
 
-def _notice(module: str) -> None:
+def _on_library_task(module: str) -> None:
     """Warn if the SDK's runner has created a task outside `run_agent`. `module` is the creator's module."""
     # The runner creates tasks in every turn. Ignore the SDK's other modules: sessions, MCP servers and the closing of
     # providers create tasks too, but call no model. `scope` is set only within `run_agent`.
-    if module in _WATCHED_MODULES and scope.get() is None:
+    if module in _WATCHED_MODULES and scope_variable.get() is None:
         warn(NOT_DURABLE)
 
 
-watch_library_tasks(_notice)
+watch_library_tasks(_on_library_task)

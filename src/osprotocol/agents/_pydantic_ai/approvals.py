@@ -2,16 +2,16 @@
 
 Pydantic AI *defers* a tool call if the tool's kind is ``unapproved``, or if the call raises `ApprovalRequired`. It runs
 the response's other calls, asks its capabilities to approve or deny the deferred ones, and then runs the approved ones.
-The policy uses this mechanism for every call that it does not simply allow; such a call is *held*. A `Verdict` is the
-recorded rule for a call, which a replay applies even if the policy has changed.
+The policy uses this mechanism for every call that it does not simply allow; such a call is *held*. A `CallVerdict` is
+the recorded rule for a call, which a replay applies even if the policy has changed.
 
 The hooks of `Durable` in `agents/pydantic_ai.py` call `Approvals` in this order:
 
-1. `marked`, for each tool before a model request.
+1. `mark_tool`, for each tool before a model request.
 2. `match_journal`, after the model's response.
 3. `check`, before each call. It may hold the call.
-4. `answer`, for the held calls. Approved calls then pass `check` again.
-5. `confirm`, with a call's final arguments.
+4. `decide_deferred`, for the held calls. Approved calls then pass `check` again.
+5. `confirm_arguments`, with a call's final arguments.
 
 An *output function* receives the agent's final output. It cannot be deferred, so `allowed_output` waits for the
 decision in place.
@@ -41,19 +41,19 @@ from pydantic_core import ValidationError, to_json, to_jsonable_python
 from osprotocol._lifecycle.schema import problems_in, problems_of_schema
 from osprotocol.agents._decisions import (
     ALLOW_ALL,
-    Outcome,
+    CallDecision,
     current_rule,
     decide,
     has_rule,
-    may_hold,
+    may_restrict,
     rule_with_aliases,
     stop_if_removed,
 )
-from osprotocol.agents._hosted import host_records, is_hosted_recorded, is_replaying, step_records
+from osprotocol.agents._hosted import host_records, is_host_recorded, is_replaying, step_records
 from osprotocol.agents._pydantic_ai.outputs import function_of
 from osprotocol.agents._pydantic_ai.run import AgentRun, call_of, run_of
 from osprotocol.agents._pydantic_ai.steps import guards_of
-from osprotocol.agents._verdicts import History, Verdict
+from osprotocol.agents._verdicts import CallHistory, CallVerdict
 from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
 
 _DEFAULT_OUTPUT_TOOL = "final_result"
@@ -66,15 +66,15 @@ class Approvals:
     def __init__(self, agent: str, policy: Policy) -> None:
         self._agent, self._policy = agent, policy
 
-    def marked(self, ctx: RunContext[Any], tool: ToolDefinition) -> ToolDefinition:
+    def mark_tool(self, ctx: RunContext[Any], tool: ToolDefinition) -> ToolDefinition:
         """Return a tool's definition, with the kind ``unapproved`` if the policy holds all calls of the tool.
 
         A policy function needs the arguments of a call, so it is applied later, in `check`.
         """
-        is_held = tool.kind == "function" and not callable(self._policy) and may_hold(self._policy, tool.name)
+        is_held = tool.kind == "function" and not callable(self._policy) and may_restrict(self._policy, tool.name)
         if not is_held:
             return tool
-        run_of(ctx).marked.add(tool.name)
+        run_of(ctx).marked_tools.add(tool.name)
         return replace(tool, kind="unapproved")
 
     def match_journal(self, ctx: RunContext[Any], calls: Sequence[ToolCallPart]) -> None:
@@ -87,7 +87,7 @@ class Approvals:
             tool, history = ctx.tools.get(call.tool_name), self._history(run, call.tool_name, call.tool_call_id)
             if tool is None:
                 stop_if_removed(call.tool_name, call.args_as_dict(), history)
-            elif call.tool_name in run.marked and history.has_begun and not history.questions:
+            elif call.tool_name in run.marked_tools and history.has_begun and not history.questions:
                 # The call ran without an approval, so it preceded the approvals of its turn. Unmark the tool to keep
                 # that order. `check` still holds the tool's other calls.
                 tool.kind = "function"
@@ -96,35 +96,35 @@ class Approvals:
         """Return if a tool call may run now, and otherwise hold or deny it. Called before each try of a call.
 
         Raises:
-            ApprovalRequired: the call needs a decision, which `answer` will make.
+            ApprovalRequired: the call needs a decision, which `decide_deferred` will make.
             ToolFailed: something else has approved the call, but the policy or its approvers do not.
         """
         policy, run, call_key = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
         is_repeated = (guards := guards_of(ctx)) is not None and guards.repeats(_as_json(args))
         if call_key in run.decided or is_repeated:
-            return  # `answer` has allowed the call, or this repeats a try that was allowed.
-        # `ctx.tool_call_approved` here means that something other than `answer` has approved the call.
+            return  # `decide_deferred` has allowed the call, or this repeats a try that was allowed.
+        # `ctx.tool_call_approved` here means that something other than `decide_deferred` has approved the call.
         policy_applies = callable(policy) or (ctx.tool_call_approved and has_rule(policy, call.tool_name))
-        if callable(policy) and run.is_from_release and not ctx.tool_call_approved:
+        if callable(policy) and run.is_from_old_release and not ctx.tool_call_approved:
             # Old releases only: 0.1 held every call under a policy function, and its journals have the steps in that
             # order.
             raise ApprovalRequired
         # The policy has nothing to decide here. A verdict is still needed, since an earlier pass may have stored a
         # stricter one.
-        if not (policy_applies or (call.tool_name in run.marked and not ctx.tool_call_approved)):
+        if not (policy_applies or (call.tool_name in run.marked_tools and not ctx.tool_call_approved)):
             policy = ALLOW_ALL
-        arguments, _ = _arguments(call, _as_json(args), tool.parameters_json_schema)
+        arguments, _ = _shown_arguments(call, _as_json(args), tool.parameters_json_schema)
         verdict = self._verdict(ctx, policy, call, arguments, is_guarded=False)
         if not ctx.tool_call_approved and not isinstance(verdict.rule, Allow):
             run.held[call_key] = verdict
             raise ApprovalRequired
         # An approval from the user's own handler, or from `deferred_tool_results`, does not replace the approvers whom
         # the policy names. With None as the schema, they cannot edit the arguments.
-        decision = await decide(verdict, _key(run, call), None)
+        decision = await decide(verdict, _host_key(run, call), None)
         if decision is not None and not decision.allowed:
             raise ToolFailed(decision.notice)
 
-    async def confirm(self, ctx: RunContext[Any], call: ToolCallPart, args: dict[str, Any]) -> None:
+    async def confirm_arguments(self, ctx: RunContext[Any], call: ToolCallPart, args: dict[str, Any]) -> None:
         """Ask the approvers again if another capability has changed an argument after their approval.
 
         A conversion by the tool's own types, such as from ``"5"`` to ``5``, is not a change.
@@ -137,13 +137,13 @@ class Approvals:
             return
         (first_verdict, approved), actual = decided, _as_json(args)
         differing = [name for name, value in approved.items() if actual.get(name, value) != value]
-        if not differing or not isinstance(first_verdict.rule, Ask) or first_verdict.is_from_release:
+        if not differing or not isinstance(first_verdict.rule, Ask) or first_verdict.is_from_old_release:
             return
         expected = _converted(ctx, tool, approved)
         changed = {name: actual[name] for name in differing if actual[name] != expected.get(name)}
         if changed:
-            host_key, arguments = f"{_key(run, call)} changed", approved | changed
-            verdict = Verdict(
+            host_key, arguments = f"{_host_key(run, call)} changed", approved | changed
+            verdict = CallVerdict(
                 self._policy,
                 tool,
                 arguments,
@@ -156,7 +156,7 @@ class Approvals:
 
     def _verdict(
         self, ctx: RunContext[Any], policy: Policy, call: ToolCallPart, arguments: dict[str, Any], *, is_guarded: bool
-    ) -> Verdict:
+    ) -> CallVerdict:
         """Return the verdict for a call, reusing the one with which `check` held the call if the arguments are equal.
 
         `is_guarded` says that the tool itself requires an approval. Only a rule that names the tool lifts that
@@ -166,20 +166,20 @@ class Approvals:
         held_verdict = run.held.pop((ctx.run_step, call_id, name), None)
         if held_verdict is not None and held_verdict.arguments == arguments:
             return held_verdict
-        rule, host_key = current_rule(policy, name, arguments, is_guarded=is_guarded), _key(run, call)
-        if run.is_from_release and isinstance(rule, Ask) and run.has_gone_on() and not is_hosted_recorded(host_key):
+        rule, host_key = current_rule(policy, name, arguments, is_guarded=is_guarded), _host_key(run, call)
+        if run.is_from_old_release and isinstance(rule, Ask) and run.has_next_turn() and not is_host_recorded(host_key):
             rule = Allow()  # Old releases only: 0.1 made this call without a request, and perhaps without a step.
         record = run.calls.find(call_of(call)) if (guards := guards_of(ctx)) is None else guards.record
-        return Verdict(policy, name, arguments, rule, host_key, lambda _: self._history(run, name, call_id), record)
+        return CallVerdict(policy, name, arguments, rule, host_key, lambda _: self._history(run, name, call_id), record)
 
-    def _history(self, run: AgentRun, tool: str, call_id: str | None, host_key: str | None = None) -> History:
+    def _history(self, run: AgentRun, tool: str, call_id: str | None, host_key: str | None = None) -> CallHistory:
         """Return what the journal has about a tool call.
 
         Args:
             run: the agent's run.
             tool: the name by which the model called the tool.
             call_id: the id of the call.
-            host_key: the key of the `ctx.host` in which people are asked. Default: the key that `_key` returns.
+            host_key: the key of the `ctx.host` in which people are asked. Default: the key that `_host_key` returns.
         """
         # The step's name lacks the prefixes that toolsets add, so try each suffix: for "db_read", both "db_read" and
         # "read". A tool with ``durable=False`` has no step, and runs in a `ctx.host` with the same key as the approval.
@@ -187,9 +187,9 @@ class Approvals:
         step_names = (f"{self._agent}.{'_'.join(words[start:])}" for start in range(len(words)))
         steps = [record for name in step_names for record in step_records(name, [[run.label, call_id]])]
         next_turn = step_records(run.model_step, [[run.label, None]]) if run.model_step else []
-        return History(hosted_records, steps, next_turn, is_passed=bool(hosted_records))
+        return CallHistory(hosted_records, steps, next_turn, is_passed=bool(hosted_records))
 
-    async def answer(self, ctx: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
+    async def decide_deferred(self, ctx: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
         """Approve or deny the deferred calls of a response. People are asked about all of them concurrently.
 
         Outside a workflow, calls that need a person get no answer, and so remain deferred.
@@ -199,17 +199,17 @@ class Approvals:
         answered_by: dict[str, str] = {}
 
         async def answer_one(call: ToolCallPart) -> None:
-            tool = ctx.tools.get(call.tool_name) or run.called[call.tool_name]
+            tool = ctx.tools.get(call.tool_name) or run.called_tools[call.tool_name]
             validated = requests.validated_args.get(call.tool_call_id, {})
-            arguments, schema = _arguments(call, validated, tool.parameters_json_schema)
+            arguments, schema = _shown_arguments(call, validated, tool.parameters_json_schema)
             # If the policy allows a call that is deferred, the tool itself must have asked for an approval. The
             # exception is a journal of 0.1, in which a policy function held every call.
-            is_guarded = tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_release)
-            if (old_rejection := self._refused_by_release(run, call, tool)) is not None:
+            is_guarded = tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_old_release)
+            if (old_rejection := self._rejection_by_old_release(run, call, tool)) is not None:
                 approvals[call.tool_call_id] = ToolDenied(old_rejection.notice)
                 return
             verdict = self._verdict(ctx, self._policy, call, arguments, is_guarded=is_guarded)
-            decision = await decide(verdict, _key(run, call), schema)
+            decision = await decide(verdict, _host_key(run, call), schema)
             if decision is None:
                 return
             if decision.by:
@@ -225,7 +225,7 @@ class Approvals:
         await asyncio.gather(*map(answer_one, requests.approvals))
         return requests.build_results(approvals=approvals, answered_by=answered_by)
 
-    def _refused_by_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> Outcome | None:
+    def _rejection_by_old_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> CallDecision | None:
         """Old releases only: return the rejection that 0.1 gave a call, or None if it gave none.
 
         That release asked nobody about arguments that did not fit the schema before conversion. It told the model that
@@ -233,17 +233,21 @@ class Approvals:
         """
         schema, model_arguments = tool.parameters_json_schema, call.args_as_dict()
         if (
-            not run.is_from_release
+            not run.is_from_old_release
             or problems_of_schema(schema)
             or not (problems := problems_in(model_arguments, schema))
         ):
             return None
-        if is_hosted_recorded(_key(run, call)) or not isinstance(
+        if is_host_recorded(_host_key(run, call)) or not isinstance(
             rule_for(self._policy, call.tool_name, model_arguments), Ask
         ):
             return None
         details = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
-        return Outcome(False, model_arguments, f"The arguments are not valid: {details}") if run.has_gone_on() else None
+        return (
+            CallDecision(False, model_arguments, f"The arguments are not valid: {details}")
+            if run.has_next_turn()
+            else None
+        )
 
     def output_name(self, ctx: RunContext[Any], context: OutputContext, output: Any) -> str | None:
         """Return the name under which the policy and the journal know an output, or None if it needs no step.
@@ -287,12 +291,12 @@ class Approvals:
         ran_without_approval = run.ran_unasked(f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]])
         arguments, schema = _output_arguments(context, output), None
         if call is not None and tool is not None:
-            arguments, schema = _arguments(call, arguments, tool.parameters_json_schema)
+            arguments, schema = _shown_arguments(call, arguments, tool.parameters_json_schema)
         rule = rule_with_aliases(self._policy, name, aliases, arguments)
         # Old releases only: 0.1 has already called the function without an approval, so it is too late to ask.
-        if ran_without_approval and isinstance(rule, Ask) and not is_hosted_recorded(host_key):
+        if ran_without_approval and isinstance(rule, Ask) and not is_host_recorded(host_key):
             rule = Allow()
-        verdict = Verdict(
+        verdict = CallVerdict(
             self._policy,
             name,
             arguments,
@@ -334,7 +338,7 @@ def add_notices(run: AgentRun, messages: Sequence[ModelMessage]) -> None:
                     message.parts = [*message.parts, UserPromptPart(text, timestamp=part.timestamp)]
 
 
-def _key(run: AgentRun, call: ToolCallPart) -> str:
+def _host_key(run: AgentRun, call: ToolCallPart) -> str:
     """Return the key of the `ctx.host` in which people are asked about a call."""
     return f"{run.label} {call.tool_call_id}"
 
@@ -356,7 +360,7 @@ def _converted(ctx: RunContext[Any], name: str, arguments: dict[str, Any]) -> An
     return arguments
 
 
-def _arguments(
+def _shown_arguments(
     call: ToolCallPart, validated: Mapping[str, Any], schema: dict[str, Any]
 ) -> tuple[dict[str, Any], dict[str, Any] | None]:
     """Return the arguments that the policy and approvers see, and the schema by which approvers may edit them.

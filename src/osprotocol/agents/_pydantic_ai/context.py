@@ -16,7 +16,7 @@ from osprotocol._values.identity.content import canonical
 from osprotocol._values.tagged.objects import dump_tagged, load_tagged
 from osprotocol.agents._pydantic_ai.usage import as_usage, metered
 
-_CHANGES = "osprotocol_changes"
+_CHANGES_KEY = "osprotocol_changes"
 """The key in a step's result, or the attribute of its error, that carries the changes."""
 
 
@@ -31,33 +31,35 @@ class ContextChanges:
 
     def __init__(self, ctx: RunContext[Any], *, with_messages: bool = False) -> None:
         self._ctx = ctx
-        self._pending = ctx.pending_messages if with_messages else None
-        self._added: dict[str, Any] = {}
+        self._pending_messages = ctx.pending_messages if with_messages else None
+        self._added_usage: dict[str, Any] = {}
         """The usage that all tries of the step have added, by field of `RunUsage`."""
-        self._is_recorded_here = False
+        self._was_executed = False
         """Whether the step was executed in this pass, so that the context already has the changes."""
 
     async def record(self, body: Callable[[], Awaitable[Any]]) -> Any:
         """Execute one try of the step, and attach the changes to its result, which must be a dict, or to its error."""
-        self._is_recorded_here = True
+        self._was_executed = True
         # Keep canonical forms instead of the values, to notice changes that are made in place.
         metadata_before = {key: canonical(value) for key, value in (self._ctx.metadata or {}).items()}
-        ids_before = {message.enqueue_id for message in self._pending or ()}
+        ids_before = {message.enqueue_id for message in self._pending_messages or ()}
 
         def changes() -> dict[str, Any]:
             metadata_now = self._ctx.metadata or {}
             changed = {
-                "usage": self._added,
+                "usage": self._added_usage,
                 "metadata": {
                     key: value for key, value in metadata_now.items() if metadata_before.get(key) != canonical(value)
                 },
                 "removed": [key for key in metadata_before if key not in metadata_now],
-                "enqueued": [message for message in self._pending or () if message.enqueue_id not in ids_before],
+                "enqueued": [
+                    message for message in self._pending_messages or () if message.enqueue_id not in ids_before
+                ],
             }
-            return {_CHANGES: dump_tagged(changed)} if any(changed.values()) else {}
+            return {_CHANGES_KEY: dump_tagged(changed)} if any(changed.values()) else {}
 
         try:
-            with metered(self._ctx.usage, self._added):
+            with metered(self._ctx.usage, self._added_usage):
                 result = await body()
         except Exception as error:
             vars(error).update(changes())
@@ -72,13 +74,13 @@ class ContextChanges:
         try:
             result = dict(await step)
         except Exception as error:
-            self._apply(vars(error).pop(_CHANGES, None))
+            self._apply(vars(error).pop(_CHANGES_KEY, None))
             raise
-        self._apply(result.pop(_CHANGES, None))
+        self._apply(result.pop(_CHANGES_KEY, None))
         return result
 
     def _apply(self, stored: Any) -> None:
-        if stored is None or self._is_recorded_here:
+        if stored is None or self._was_executed:
             return
         changes = load_tagged(stored)
         self._ctx.usage.incr(as_usage(changes["usage"]))
@@ -86,6 +88,10 @@ class ContextChanges:
             metadata.update(changes["metadata"])
             for key in changes["removed"]:
                 metadata.pop(key, None)
-        if self._pending is not None:  # A concurrent step may have recorded the same messages, so skip duplicates.
-            pending_ids = {message.enqueue_id for message in self._pending}
-            self._pending.extend(message for message in changes["enqueued"] if message.enqueue_id not in pending_ids)
+        if (
+            self._pending_messages is not None
+        ):  # A concurrent step may have recorded the same messages, so skip duplicates.
+            pending_ids = {message.enqueue_id for message in self._pending_messages}
+            self._pending_messages.extend(
+                message for message in changes["enqueued"] if message.enqueue_id not in pending_ids
+            )

@@ -24,8 +24,8 @@ from pydantic_ai.tools import RunContext
 from osprotocol.agents._hosted import warn
 from osprotocol.agents._pydantic_ai.run import AgentRun, call_of
 from osprotocol.agents._pydantic_ai.usage import spend_response
-from osprotocol.agents._transcript import Draft, Said
-from osprotocol.agents._usage import names_usage_option
+from osprotocol.agents._transcript import Draft, StreamedMessage
+from osprotocol.agents._usage import mentions_usage_option
 from osprotocol.context import CurrentStep
 
 
@@ -59,7 +59,7 @@ class AskedInStep(WrapperModel):
             except ModelHTTPError as error:
                 # Pydantic AI sends the usage option with every streaming request. If the server rejects it, do without
                 # streaming.
-                if not names_usage_option(error):
+                if not mentions_usage_option(error):
                     raise
             warn(f"model {self.model_name!r} does not stream, because its server rejects stream_options", in_steps=True)
         response = await super().request(messages, model_settings, model_request_parameters)
@@ -84,7 +84,7 @@ class AskedInStep(WrapperModel):
         opening = super().request_stream(messages, model_settings, model_request_parameters, run_context)
         try:
             async with opening as stream:
-                yield stream if live_draft is None else cast(StreamedResponse, _Sent(stream, live_draft))
+                yield stream if live_draft is None else cast(StreamedResponse, _TeeStream(stream, live_draft))
         except Exception:
             if live_draft is not None:
                 self._transcript.fail(live_draft)
@@ -94,10 +94,10 @@ class AskedInStep(WrapperModel):
             self._transcript.revise(live_draft, said_in(stream.get()))
 
 
-def said_in(response: ModelResponse) -> Said:
+def said_in(response: ModelResponse) -> StreamedMessage:
     """Return the text and the tool calls of a response, as the stream shows them."""
     text = "".join(part.content for part in response.parts if isinstance(part, TextPart))
-    return Said(text, [*map(call_of, response.tool_calls)])
+    return StreamedMessage(text, [*map(call_of, response.tool_calls)])
 
 
 def results_in(messages: Sequence[ModelMessage]) -> Iterator[tuple[str, Any]]:
@@ -108,7 +108,7 @@ def results_in(messages: Sequence[ModelMessage]) -> Iterator[tuple[str, Any]]:
                 yield part.tool_call_id, part.content
 
 
-class _Sent:
+class _TeeStream:
     """A proxy for a streamed response that writes its text to a draft as it is iterated."""
 
     def __init__(self, stream: StreamedResponse, draft: Draft) -> None:

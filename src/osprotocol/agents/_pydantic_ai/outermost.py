@@ -30,7 +30,7 @@ from osprotocol.agents._hosted import is_hosted, setting
 from osprotocol.agents._pydantic_ai.run import call_of, run_of
 from osprotocol.agents._pydantic_ai.steps import ToolGuards, tool_guards
 
-_HANDLED = (*ToolGuards.signals, ValidationError, RunCancelled)
+_HANDLED_ERRORS = (*ToolGuards.answer_errors, ValidationError, RunCancelled)
 """The errors of a tool call for which Pydantic AI does not cancel the response's other calls."""
 
 
@@ -54,7 +54,7 @@ class Outermost(AbstractCapability[Any]):
         handler: WrapToolExecuteHandler,
     ) -> Any:
         run = run_of(ctx)
-        if not is_hosted() or run.is_from_release:
+        if not is_hosted() or run.is_from_old_release:
             return await handler(args)
         record = run.calls.take(call_of(call))
         # A guard blocked this call in an earlier pass, and that stands.
@@ -64,7 +64,9 @@ class Outermost(AbstractCapability[Any]):
             # `Durable` finds the guards through the context variable. `parallel.run` holds an error back while other
             # calls run steps, because Pydantic AI would cancel those calls.
             with setting(tool_guards, guards := ToolGuards(record, ctx, args)):
-                result = await run.calls.parallel.run(partial(guards.run, lambda: handler(args)), record, _HANDLED)
+                result = await run.calls.parallel.run(
+                    partial(guards.run, lambda: handler(args)), record, _HANDLED_ERRORS
+                )
         except ApprovalRequired:
             # The call will come through here again after its approval, and must get the same record.
             run.calls.put_back(call_of(call), record)
@@ -80,7 +82,7 @@ class Outermost(AbstractCapability[Any]):
         With ``end_strategy="exhaustive"``, it runs concurrently with the other calls, so its error could cancel them.
         """
         run = run_of(ctx)
-        if not is_hosted() or run.is_from_release or ctx.partial_output or ctx.tool_call_id is None:
+        if not is_hosted() or run.is_from_old_release or ctx.partial_output or ctx.tool_call_id is None:
             return await handler(output)
         record = run.calls.find(ModelToolCall(ctx.tool_call_id, ctx.tool_name or "", None))
-        return await run.calls.parallel.run(partial(handler, output), record, _HANDLED)
+        return await run.calls.parallel.run(partial(handler, output), record, _HANDLED_ERRORS)

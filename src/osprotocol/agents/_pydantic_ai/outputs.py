@@ -50,7 +50,7 @@ def function_of(ctx: RunContext[Any], context: OutputContext, output: Any, suspe
     if not context.has_function:
         return _choices_with_actions(members, context.output_type)
     kind, kinds = run_of(ctx).output_kind, _kinds_of(context)
-    if kind in kinds and len(members) == len(kinds) and all(map(_may_be_called, members, kinds)):
+    if kind in kinds and len(members) == len(kinds) and all(map(_may_have_kind, members, kinds)):
         member = members[kinds.index(kind)]
         return member.__name__ if inspect.isroutine(member) else None
     # If a function's only parameter is a model, its kind is the name of that model, and does not reveal the function.
@@ -79,7 +79,7 @@ def _kinds_of(context: OutputContext) -> list[str]:
     return []
 
 
-def _may_be_called(member: Any, kind: str) -> bool:
+def _may_have_kind(member: Any, kind: str) -> bool:
     """Return whether `kind` could be the name of a member. A function's kind cannot be predicted, so any kind fits."""
     return inspect.isroutine(member) or kind.startswith(getattr(member, "__name__", "None"))
 

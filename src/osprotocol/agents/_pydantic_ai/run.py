@@ -15,10 +15,10 @@ from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, 
 from pydantic_ai.tools import RunContext, ToolDefinition
 
 from osprotocol._runtime.adapters import workflow_run
-from osprotocol.agents._calls import ModelToolCall, Response
+from osprotocol.agents._calls import ModelToolCall, ResponseCalls
 from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded, is_replaying
 from osprotocol.agents._transcript import Transcript
-from osprotocol.agents._verdicts import Verdict
+from osprotocol.agents._verdicts import CallVerdict
 
 
 @dataclass
@@ -30,21 +30,21 @@ class AgentRun:
         label: the `run_id` from the first pass. It is stable, so it identifies the run's steps and requests.
         deps: the run's dependencies, whose changes by steps are recorded.
         model_step: the step name of the latest model request, or None before the first.
-        is_from_release: whether release 0.1 recorded the latest model response. That release made fewer steps, so a
+        is_from_old_release: whether release 0.1 recorded the latest model response. That release made fewer steps, so a
             replay must follow its path until the next response.
         decided: the verdict and the approved arguments of each allowed call that has not begun, by (turn, call id, tool
             name).
         held: the verdict of each call that waits for a decision, with the same keys.
-        called: the definitions of the tools that were called, by name. They are kept because code mode, in which the
-            model calls tools from a script, hides its tools from ``ctx.tools``.
-        marked: the names of the tools that require an approval only because of the policy.
+        called_tools: the definitions of the tools that were called, by name. They are kept because code mode, in which
+            the model calls tools from a script, hides its tools from ``ctx.tools``.
+        marked_tools: the names of the tools that require an approval only because of the policy.
         notices: by call id, the text about an approver's edit that the model has yet to get.
         output_kind: the member of a union of outputs that the model chose in its last text; see
             `_pydantic_ai/outputs.py`.
         calls: the records of the calls in the latest model response.
         transcript: what the run has written to the stream.
         results: the results of the latest response's calls, by call id.
-        drafted_step: the last turn whose response has a draft in the transcript.
+        drafted_turn: the last turn whose response has a draft in the transcript.
         hides_tokens: whether a capability filters Pydantic AI's own event stream. The run's stream then gets only whole
             responses.
     """
@@ -53,20 +53,20 @@ class AgentRun:
     label: str | None = None
     deps: Any = None
     model_step: str | None = None
-    is_from_release: bool = False
-    decided: dict[tuple[int, str, str], tuple[Verdict, dict[str, Any]]] = field(default_factory=dict)
-    held: dict[tuple[int, str, str], Verdict] = field(default_factory=dict)
-    called: dict[str, ToolDefinition] = field(default_factory=dict)
-    marked: set[str] = field(default_factory=set)
+    is_from_old_release: bool = False
+    decided: dict[tuple[int, str, str], tuple[CallVerdict, dict[str, Any]]] = field(default_factory=dict)
+    held: dict[tuple[int, str, str], CallVerdict] = field(default_factory=dict)
+    called_tools: dict[str, ToolDefinition] = field(default_factory=dict)
+    marked_tools: set[str] = field(default_factory=set)
     notices: dict[str | None, str] = field(default_factory=dict)
     output_kind: str | None = None
-    calls: Response = field(default_factory=Response)
+    calls: ResponseCalls = field(default_factory=ResponseCalls)
     transcript: Transcript = field(default_factory=Transcript)
     results: dict[str, Any] = field(default_factory=dict)
-    drafted_step: int = 0
+    drafted_turn: int = 0
     hides_tokens: bool = False
 
-    def has_gone_on(self) -> bool:
+    def has_next_turn(self) -> bool:
         """Return whether the journal has the next model request, so that an earlier pass has finished this turn."""
         # ``[[label, None]]`` identifies a model request; see `_identity_of` in `_pydantic_ai/steps.py`.
         return self.model_step is not None and is_recorded(self.model_step, [[self.label, None]])
@@ -78,7 +78,7 @@ class AgentRun:
         pass. `name` and `call` identify that step.
         """
         run = workflow_run()
-        if not self.is_from_release or run is None:
+        if not self.is_from_old_release or run is None:
             return False
         is_waiting = not all(operation.has_outcome for operation in run.past_operations())
         return is_waiting or is_replaying() or is_recorded(name, call)
@@ -88,7 +88,7 @@ class AgentRun:
 
         The call must then be made again, since the rest of the journal depends on its result.
         """
-        return self.is_from_release and is_replaying() and not is_recorded(name, call)
+        return self.is_from_old_release and is_replaying() and not is_recorded(name, call)
 
 
 current_run: ContextVar[AgentRun | None] = ContextVar("osprotocol_agent_run", default=None)

@@ -1,9 +1,9 @@
 """Executes the model requests, tool calls and other operations of a Pydantic AI agent as steps.
 
 Pydantic AI has an interface for durable engines: it passes each *durable operation* to a backend, which here is
-`Steps.execute`. It has no such operation for output functions, or for the tools of some toolsets (see `InSteps`); those
-go through `Steps.call_function`. Both paths end in `_step`. `Durable`, in `agents/pydantic_ai.py`, creates the objects
-of this module.
+`StepBackend.execute`. It has no such operation for output functions, or for the tools of some toolsets (see `InSteps`);
+those go through `StepBackend.call_function`. Both paths end in `_step`. `Durable`, in `agents/pydantic_ai.py`, creates
+the objects of this module.
 
 A step's *call* value distinguishes it from other steps of the same name. It is usually ``[[run.label, tool_call_id]]``,
 with None as the id for a model request. *Guards* are the user's capabilities and wrapping toolsets around a tool call;
@@ -59,39 +59,39 @@ from osprotocol.agents._hosted import (
     settings_of,
     step_records,
     warn,
-    with_declared,
+    with_declared_options,
 )
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._limit_keys import UserCall
-from osprotocol.agents._limits import refuse_limit
-from osprotocol.agents._mcp_sessions import call_on, note_finished_call
+from osprotocol.agents._limits import reject_limit
+from osprotocol.agents._mcp_sessions import call_checking_session, note_finished_call
 from osprotocol.agents._pydantic_ai.context import ContextChanges
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
 from osprotocol.agents._pydantic_ai.servers import server_of
-from osprotocol.agents._pydantic_ai.values import AsJson
+from osprotocol.agents._pydantic_ai.values import OperationCodec
 from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 
-_FORMAT = "osprotocol_format"
+_FORMAT_KEY = "osprotocol_format"
 """A key that is added to each stored model response. Its absence marks release 0.1, which made fewer steps after a
 response."""
-_NOT_REQUESTS = ("cancel_suspended_response", "compact_messages", "count_tokens")
+_OTHER_MODEL_OPERATIONS = ("cancel_suspended_response", "compact_messages", "count_tokens")
 """The suffixes after ``AGENT.model.`` that name a model's other operations, as opposed to a model id."""
 _SIGNALS: dict[str, type[Exception]] = {
     signal.__name__: signal for signal in (ApprovalRequired, CallDeferred, ModelRetry, ToolFailed)
 }
 """By name, the exceptions with which a function controls the agent. They are stored as results, not as failures."""
-_RETURNS = ("tool_return", "tool_content_result")
+_RETURN_KINDS = ("tool_return", "tool_content_result")
 """The values of ``kind`` in a stored tool result which mean that the tool returned normally."""
 
 called_tool: ContextVar[str] = ContextVar("osprotocol_called_tool", default="")
 """The name by which the model called the current tool. Its toolset may use another name, such as one without a
 prefix."""
 _asking_delegates: ContextVar[list[str] | None] = ContextVar("osprotocol_asking_delegates", default=None)
-"""In the step of `Steps.call_function`, the names of the inner agents that may need approvals. None elsewhere."""
+"""In the step of `StepBackend.call_function`, the names of the inner agents that may need approvals. None elsewhere."""
 
 
-class Steps(CallableOperationBackend[StepSettings]):
+class StepBackend(CallableOperationBackend[StepSettings]):
     """The backend that runs each durable operation of an agent as a step, such as ``AGENT.model`` or ``AGENT.TOOL``.
 
     Args:
@@ -104,7 +104,7 @@ class Steps(CallableOperationBackend[StepSettings]):
         config = RoleBasedOperationConfig[StepSettings](
             model=model, event={}, capability={}, tool={}, resolve_tool=lambda _, tool, name: self._settings(name)
         )
-        super().__init__(namer=_Names(agent), config=config)
+        super().__init__(namer=_StepNamer(agent), config=config)
         self._agent, self._tools = agent, tools
 
     def _settings(self, tool: str) -> StepSettings:
@@ -125,7 +125,7 @@ class Steps(CallableOperationBackend[StepSettings]):
         There are three cases: a model request, a tool call, and any other operation, such as listing tools. `cache_key`
         holds the operation's inputs, from which the `RunContext`, the tool and its arguments are picked by type.
         """
-        ctx = _part_of(cache_key, RunContext)
+        ctx = _first_of_type(cache_key, RunContext)
         run = (current_run.get() or AgentRun()) if ctx is None else run_of(ctx)
         call = _identity_of(cache_key, run)
         if isinstance(operation_id, ModelRequestId | ToolsetCallToolId):
@@ -134,13 +134,13 @@ class Steps(CallableOperationBackend[StepSettings]):
         # an id only to match a step that a release up to 0.2.0 recorded.
         if hasattr(operation_id, "model_id"):
             base_name = name.removesuffix(f".{operation_id.model_id}")
-            name = name_without_suffix(base_name, name[len(base_name) :], call, _NOT_REQUESTS)
+            name = name_without_suffix(base_name, name[len(base_name) :], call, _OTHER_MODEL_OPERATIONS)
         if isinstance(operation_id, ModelRequestId):
             require_internal(hasattr(operation_id, "model_id"), "pydantic-ai-slim", "ModelRequestId.model_id")
 
             async def ask() -> object:
                 answer: Any = await body()
-                return answer | {_FORMAT: 1}
+                return answer | {_FORMAT_KEY: 1}
 
             # In a streaming request, the user's event handler runs inside the step, and may change `deps`.
             deps = run.deps if operation_id.streaming else None
@@ -151,18 +151,18 @@ class Steps(CallableOperationBackend[StepSettings]):
             # streamed.
             if recorded is not None and run.transcript.unsettled == drafts_before:
                 run.transcript.replayed(recorded)
-            run.model_step, run.is_from_release = name, answer.pop(_FORMAT, None) is None
+            run.model_step, run.is_from_old_release = name, answer.pop(_FORMAT_KEY, None) is None
             return answer
         # Other operations need no `ContextChanges`: Pydantic AI itself stores the usage of a capability's operation.
         if ctx is None or not isinstance(operation_id, ToolsetCallToolId):
             config = _settings_of_other(operation_id, config)
             return await _step(name, call, body, config, run.deps, content=run.label if ctx is None else None)
-        tool = _part_of(cache_key, ToolsetTool, ToolDefinition)
+        tool = _first_of_type(cache_key, ToolsetTool, ToolDefinition)
         server = server_of(tool, operation_id.toolset_id)
-        body = partial(call_on, server, body)
-        arguments = _part_of(cache_key, dict)
+        body = partial(call_checking_session, server, body)
+        arguments = _first_of_type(cache_key, dict)
         user_call = _user_call(ctx, tool, arguments)
-        settings = with_declared(config, user_call.function)
+        settings = with_declared_options(config, user_call.function)
         stored = await _tool_step(ctx, name, call, body, settings, ContextChanges(ctx), arguments, user_call)
         note_finished_call(server)
         return stored
@@ -196,13 +196,13 @@ class Steps(CallableOperationBackend[StepSettings]):
             warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
         function_call, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
-        settings = with_declared(settings or self._settings(name), user_call.function)
+        settings = with_declared_options(settings or self._settings(name), user_call.function)
         stored = await _tool_step(ctx, step, call, function_call.outcome, settings, changes, arguments, user_call)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
         if "result" in stored:
             return load_tagged(stored["result"])
-        refuse_limit(name, settings.get("limit"), stored["not_a_step"])
+        reject_limit(name, settings.get("limit"), stored["not_a_step"])
         warn(f"{step} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
         # The function has just returned in this pass, so do not call it a second time.
         if function_call.unstorable:
@@ -217,7 +217,7 @@ class Steps(CallableOperationBackend[StepSettings]):
         return current_step().attempt
 
 
-def _part_of(key: tuple[object, ...], *kinds: type) -> Any:
+def _first_of_type(key: tuple[object, ...], *kinds: type) -> Any:
     """Return the first item of an operation's cache key that has one of the given types, or None."""
     return next((part for part in key if isinstance(part, kinds)), None)
 
@@ -271,7 +271,7 @@ class ToolGuards(Guards):
         ctx: the context of the call.
     """
 
-    signals = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
+    answer_errors = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
 
     def __init__(self, record: CallRecord, ctx: RunContext[Any], args: dict[str, Any]) -> None:
         super().__init__(record, ctx.tool_name or "", "approved" * ctx.tool_call_approved)
@@ -285,9 +285,11 @@ class ToolGuards(Guards):
         That is so if the previous check had the same arguments and was followed by a try. Release 0.3.0 asked about
         every try, so the result is False for the tries that it made.
         """
-        (earlier_arguments, earlier_try_count), self._checked = self._checked, (arguments, len(self._tries))
+        (earlier_arguments, earlier_try_count), self._checked = self._checked, (arguments, len(self._try_labels))
         return (
-            earlier_arguments == arguments and earlier_try_count < len(self._tries) and not self.record.is_asked_again
+            earlier_arguments == arguments
+            and earlier_try_count < len(self._try_labels)
+            and not self.record.may_have_own_approval
         )
 
     async def replay(self, label: str, answer: Any) -> None:
@@ -303,8 +305,8 @@ class ToolGuards(Guards):
             raise ToolFailed(BLOCKED)
 
         ctx = self.ctx
-        # `_end` is the recorded end of the passage. If it exists, all steps inside the tool have ended.
-        if label == "hosted" and self._end is not None and ctx.tool_manager is not None:
+        # `_recorded_end` is the recorded end of the passage. If it exists, all steps inside the tool have ended.
+        if label == "hosted" and self._recorded_end is not None and ctx.tool_manager is not None:
             tool, key = (ctx.tool_manager.tools or {})[self.tool], f"{run_of(ctx).label} {ctx.tool_call_id}"
             run = partial(ctx.tool_manager.toolset.call_tool, self.tool, self._args, ctx, tool)
             await self.make_try(label, lambda: current_context().host(run(), key=key), self.dump)
@@ -355,13 +357,13 @@ async def _tool_step(
         name, step, lambda outcome: outcome.get("result", outcome) if isinstance(outcome, dict) else outcome
     )
     # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own result.
-    if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURNS:
+    if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURN_KINDS:
         run.transcript.skip_result(ctx.tool_call_id)
     return stored
 
 
 class _FunctionCall:
-    """The body of the step that `Steps.call_function` makes.
+    """The body of the step that `StepBackend.call_function` makes.
 
     Attributes:
         unstorable: holds the function's result if it could not be stored. A list, since the result may be any value.
@@ -407,7 +409,7 @@ class _FunctionCall:
 
 
 def leave_function_step(agent: str) -> None:
-    """Abort the enclosing step of `Steps.call_function`, if there is one, because `agent` may need approvals.
+    """Abort the enclosing step of `StepBackend.call_function`, if there is one, because `agent` may need approvals.
 
     A step cannot wait for people. The function is then run again outside a step.
 
@@ -420,7 +422,7 @@ def leave_function_step(agent: str) -> None:
 
 
 def _dump_signal(signal: object) -> dict[str, Any]:
-    """Return one of `_SIGNALS` as JSON data, from which `Steps.call_function` raises it again."""
+    """Return one of `_SIGNALS` as JSON data, from which `StepBackend.call_function` raises it again."""
     name = next(name for name, kind in _SIGNALS.items() if isinstance(signal, kind))
     arguments = {key: value for key, value in vars(signal).items() if key in ("message", "metadata", "kind")}
     return {"signal": name, "arguments": dump_tagged(arguments)}
@@ -453,7 +455,7 @@ async def _step(
         name,
         call,
         make,
-        codec=AsJson(),
+        codec=OperationCodec(),
         settings=settings,
         raises=(Exception,),
         shared=shared,
@@ -474,7 +476,7 @@ class InSteps(WrapperToolset[Any]):
     That applies to a user's own toolset class, and to a toolset that is passed to a single run.
     """
 
-    steps: Steps
+    steps: StepBackend
 
     async def call_tool(
         self, name: str, tool_args: dict[str, Any], ctx: RunContext[Any], tool: ToolsetTool[Any]
@@ -482,13 +484,13 @@ class InSteps(WrapperToolset[Any]):
         if tool.tool_def.durable is False:
             return await self.wrapped.call_tool(name, tool_args, ctx, tool)
         server = server_of(tool, self.wrapped.id)
-        body = partial(call_on, server, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool))
+        body = partial(call_checking_session, server, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool))
         result = await self.steps.call_function(ctx, name, body, None, _user_call(ctx, tool, tool_args), tool_args)
         note_finished_call(server)
         return result
 
 
-class _Names(JournalOperationNamer):
+class _StepNamer(JournalOperationNamer):
     """Shortens Pydantic AI's operation names to readable step names, such as ``AGENT.model`` and ``AGENT.TOOL``."""
 
     def __init__(self, agent: str) -> None:
@@ -505,7 +507,7 @@ class _Names(JournalOperationNamer):
         return replace(named, operation_name=f"{self._agent}.{name}")
 
 
-class Messages(ExternalEventWaiter):
+class MessageWaiter(ExternalEventWaiter):
     """Implements Pydantic AI's waits for external events with messages: ``await client.send(NAME, answer, key=TOKEN)``.
 
     `run` is the label of the agent's run, which makes the tokens unique and the same in every pass.

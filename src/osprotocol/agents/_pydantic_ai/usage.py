@@ -41,7 +41,7 @@ class _Meter:
 
 
 _meter: ContextVar[_Meter | None] = ContextVar("osprotocol_usage_meter", default=None)
-_steps_using: Counter[int] = Counter()
+_step_count_by_usage_id: Counter[int] = Counter()
 """How many running steps meter each usage object, by the object's `id`."""
 
 
@@ -56,20 +56,20 @@ def metered(usage: RunUsage, added: dict[str, Any]) -> Iterator[None]:
     # `added` may already hold the usage of earlier tries.
     before, meter = as_usage(added), _Meter(usage, added)
     token = _meter.set(meter)
-    _steps_using[id(usage)] += 1
-    if _steps_using[id(usage)] == 1:
-        usage.__class__ = _telling(cast(Any, type(usage)))
+    _step_count_by_usage_id[id(usage)] += 1
+    if _step_count_by_usage_id[id(usage)] == 1:
+        usage.__class__ = _reporting_subclass(cast(Any, type(usage)))
     try:
         yield
     finally:
         _meter.reset(token)
-        _steps_using[id(usage)] -= 1
-        if not _steps_using[id(usage)]:
-            del _steps_using[id(usage)]
+        _step_count_by_usage_id[id(usage)] -= 1
+        if not _step_count_by_usage_id[id(usage)]:
+            del _step_count_by_usage_id[id(usage)]
             # Restore the original class, which is the base of the reporting subclass.
             usage.__class__ = type(usage).__mro__[1]
         if added:
-            _spend_rest(as_usage(added) - before - meter.spent)
+            _spend_uncharged(as_usage(added) - before - meter.spent)
 
 
 def as_usage(added: dict[str, Any]) -> RunUsage:
@@ -78,7 +78,7 @@ def as_usage(added: dict[str, Any]) -> RunUsage:
 
 
 @cache
-def _telling(base: Any) -> Any:
+def _reporting_subclass(base: Any) -> Any:
     """Return a subclass of the usage class `base` that reports changes to the current meter.
 
     Its instances are copied, pickled and compared as instances of `base`, so that the subclass does not leak.
@@ -113,7 +113,7 @@ def _telling(base: Any) -> Any:
     return type(base.__name__, (base,), members)
 
 
-def _sees_additions() -> bool:
+def _is_metering_supported() -> bool:
     """Return whether `metered` works with the installed Pydantic AI. This is checked on import."""
     added: dict[str, Any] = {}
     with suppress(TypeError, AttributeError), metered(usage := RunUsage(), added):
@@ -142,7 +142,7 @@ def spend_response(step: CurrentStep, response: ModelResponse) -> None:
         meter.spent.incr(RunUsage(input_tokens=usage.input_tokens, output_tokens=usage.output_tokens, cost=usd))
 
 
-def _spend_rest(rest: RunUsage) -> None:
+def _spend_uncharged(rest: RunUsage) -> None:
     """Charge the usage that a step has added but `spend_response` has not seen.
 
     It comes from delegates without `Durable`, whose requests show only in the shared usage object.
@@ -153,4 +153,4 @@ def _spend_rest(rest: RunUsage) -> None:
         spend(current_step(), "of a delegate", input_tokens=tokens[0], output_tokens=tokens[1], usd=usd)
 
 
-require_internal(_sees_additions(), "pydantic-ai-slim", "a RunUsage whose changes can be observed")
+require_internal(_is_metering_supported(), "pydantic-ai-slim", "a RunUsage whose changes can be observed")

@@ -1,8 +1,8 @@
 """Serializes the results and errors of Pydantic AI's durable operations.
 
-There are two layers. Pydantic AI first converts an operation's result to JSON data with `WithTypes`, which is named in
-`Durable.engine_spec`. The step then stores that data, or an error, with `AsJson`. Together they give hooks and user
-code the same Python types on replay as without `Durable`.
+There are two layers. Pydantic AI first converts an operation's result to JSON data with `TypePreservingCodec`, which is
+named in `Durable.engine_spec`. The step then stores that data, or an error, with `OperationCodec`. Together they give
+hooks and user code the same Python types on replay as without `Durable`.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load
 from osprotocol.agents._hosted import warn
 from osprotocol.codec import StepCodec
 
-_HANDLED = (
+_PRESERVED_ERRORS = (
     exceptions.ModelAPIError,
     exceptions.RetryModelRequest,
     exceptions.UnexpectedModelBehavior,
     exceptions.UserError,
 )
 """The errors that capabilities and user code catch by type, for example to fall back to another model."""
-_TYPED, _LOSS = "typed_result", "lost_type"
+_TYPED_KEY, _LOSS_KEY = "typed_result", "lost_type"
 """Extra keys in a stored tool result: the result with type tags, and a warning that its type was lost."""
 
 
-class WithTypes(DurabilityCodec):
+class TypePreservingCodec(DurabilityCodec):
     """Pydantic AI's JSON codec, extended to preserve the Python type of a tool's result.
 
     Plain JSON would turn a dataclass into a dict, for example. Where JSON changes the result, a copy with type tags is
@@ -44,27 +44,27 @@ class WithTypes(DurabilityCodec):
             data = JSON_CODEC.dump(tp, value)
         # The result has no JSON form, but a hook may still convert it to text. Store only the tagged copy.
         except (PydanticSerializationError, UnicodeDecodeError):
-            return JSON_CODEC.dump(tp, replace(value, result=None)) | {_TYPED: dump_tagged(result)}
+            return JSON_CODEC.dump(tp, replace(value, result=None)) | {_TYPED_KEY: dump_tagged(result)}
         try:
             typed = dump_tagged(result)
         except UnstorableError as error:
             return data | {
-                _LOSS: f"a tool has returned a {type(result).__name__}, of which only the JSON is kept: {error}"
+                _LOSS_KEY: f"a tool has returned a {type(result).__name__}, of which only the JSON is kept: {error}"
             }
         # Omit the tagged copy if a round trip through JSON restores an identical result.
-        return data if typed == dump_tagged(JSON_CODEC.load(tp, data).result) else data | {_TYPED: typed}
+        return data if typed == dump_tagged(JSON_CODEC.load(tp, data).result) else data | {_TYPED_KEY: typed}
 
     def load(self, tp: Any, payload: Any) -> Any:
         value = JSON_CODEC.load(tp, payload)
         if tp is not CallToolResult:
             return value
-        if _LOSS in payload:
-            warn(payload[_LOSS])
-        return replace(value, result=load_tagged(payload[_TYPED])) if _TYPED in payload else value
+        if _LOSS_KEY in payload:
+            warn(payload[_LOSS_KEY])
+        return replace(value, result=load_tagged(payload[_TYPED_KEY])) if _TYPED_KEY in payload else value
 
 
-class AsJson(StepCodec[Any]):
-    """The codec of the adapter's steps. Results are already JSON, and errors in `_HANDLED` keep their types."""
+class OperationCodec(StepCodec[Any]):
+    """The codec of the adapter's steps. Results are already JSON; errors in `_PRESERVED_ERRORS` keep their types."""
 
     def dump(self, value: Any) -> Any:
         return value
@@ -75,7 +75,7 @@ class AsJson(StepCodec[Any]):
     def dump_error(self, error: Exception) -> Any:
         """Return an error of Pydantic AI as JSON data, or None to store any other error in the default way."""
         name = type(error).__name__
-        if not isinstance(error, _HANDLED) or not hasattr(exceptions, name):
+        if not isinstance(error, _PRESERVED_ERRORS) or not hasattr(exceptions, name):
             return None
         attributes = {key: value for key, value in vars(error).items() if not key.startswith("_")}
         stored = {

@@ -42,7 +42,7 @@ def _handler_on_stack() -> object:
     return None
 
 
-def _notice(module: str) -> None:
+def _on_library_task(module: str) -> None:
     """Warn if a new task belongs to an agent run that has no durability capability.
 
     `module` is the name of the module that created the task. The nearest `RunContext` in that module's frames is
@@ -60,4 +60,4 @@ def _notice(module: str) -> None:
         frame = frame.f_back
 
 
-watch_library_tasks(_notice)
+watch_library_tasks(_on_library_task)

@@ -19,17 +19,17 @@ from osprotocol._foundation.platform import system
 from osprotocol.cli.commands.channels import read_addresses
 from osprotocol.cli.commands.requests import By
 from osprotocol.cli.exits import CommandError, ExitCode
-from osprotocol.cli.output import clean, instant, say, to_json, when, write
+from osprotocol.cli.output import clean, format_when, instant, say, to_json, write
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
 from osprotocol.cli.sources import read_stdin_line
-from osprotocol.cli.values import duration, ending
+from osprotocol.cli.values import parse_duration, parse_end_time
 from osprotocol.engine import operating_system_user
 from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import AuditEntry, TokenInfo, UserInfo
 
 _MAX_PASSWORD_LINE_CHARACTERS = 1_024
-_LINK_LIFETIME = timedelta(days=1)
+_SIGN_IN_LINK_LIFETIME = timedelta(days=1)
 
 users = group("user", "Manage the users of a server.")
 tokens = group("token", "Manage the tokens that programs sign in with.")
@@ -64,7 +64,7 @@ Account = Annotated[
 ]
 
 
-def _password_hash() -> str:
+def _read_password_hash() -> str:
     """Read a password from the first line of standard input, and return its hash."""
     from osprotocol.server.auth.passwords import hash_password
 
@@ -97,7 +97,7 @@ async def user_add(
     Without --role, the user is a viewer. Without a password or account, the user signs in with a link from
     'osp user link'.
     """
-    password_hash = _password_hash() if password_stdin else None
+    password_hash = _read_password_hash() if password_stdin else None
     async with session.services(create=True) as services:
         # Validate the addresses first, so that a wrong one does not leave a user behind.
         addresses = await read_addresses(services, reach or ())
@@ -143,7 +143,7 @@ async def user_link(
         raise CommandError(f"--address {address!r} is not valid; use an address such as https://runs.example.org")
     from osprotocol._store.callback_urls import ADDRESS_SETTING
 
-    expires_at = to_datetime(SystemClock().now()) + _LINK_LIFETIME
+    expires_at = to_datetime(SystemClock().now()) + _SIGN_IN_LINK_LIFETIME
     async with session.services() as services:
         user = await services.users.find(name)
         if user is None:
@@ -180,7 +180,7 @@ def _user_row(user: UserInfo) -> tuple[object, ...]:
         ", ".join(user.groups),
         disabled,
         sign_in_methods,
-        when(user.created_at),
+        format_when(user.created_at),
         workflows,
     )
 
@@ -211,7 +211,7 @@ async def user_change(
         raise CommandError("--workflow and --all-workflows contradict each other; use one of them")
     if group and no_groups:
         raise CommandError("--group and --no-groups contradict each other; use one of them")
-    password_hash = _password_hash() if password_stdin else None
+    password_hash = _read_password_hash() if password_stdin else None
     async with session.services() as services:
         # None leaves a property as it is. An empty list of groups, or an empty account, removes it.
         changed = await services.users.change(
@@ -226,10 +226,10 @@ async def user_change(
             by=operating_system_user(),
         )
         user_with_stranded = await services.open_requests.with_stranded(changed)
-    _write_changed(session, user_with_stranded, _roles_text(changed))
+    _write_changed_user(session, user_with_stranded, _roles_text(changed))
 
 
-def _write_changed(session: Session, user: UserInfo, text: str) -> None:
+def _write_changed_user(session: Session, user: UserInfo, text: str) -> None:
     """Print a changed user, and then the user's stranded requests.
 
     A request is stranded if it waits for this user, who can no longer answer it, and the other users cannot decide it
@@ -252,7 +252,7 @@ async def user_disable(session: Session, name: Name) -> None:
     async with session.services() as services:
         disabled = await services.users.change(name, disabled=True, by=operating_system_user())
         user_with_stranded = await services.open_requests.with_stranded(disabled)
-    _write_changed(session, user_with_stranded, f"{disabled.name} is disabled")
+    _write_changed_user(session, user_with_stranded, f"{disabled.name} is disabled")
 
 
 @command("away")
@@ -277,7 +277,7 @@ async def away(
     # There are two valid forms: --back alone, or both --deputy and --until.
     if back != (deputy is None and until is None) or (deputy is None) != (until is None):
         raise CommandError("use --deputy NAME and --until TIME, or --back")
-    ends_at = None if until is None else ending(until, "--until")
+    ends_at = None if until is None else parse_end_time(until, "--until")
     async with session.services() as services:
         person = by or operating_system_user()
         if by is None and await services.users.find(person) is None:
@@ -315,7 +315,7 @@ async def token_create(
 
     Without --role, the token has the roles that its user has now. Save it now: it cannot be shown again.
     """
-    expires_at = None if expires is None else to_datetime(SystemClock().now()) + duration(expires, "--expires")
+    expires_at = None if expires is None else to_datetime(SystemClock().now()) + parse_duration(expires, "--expires")
     async with session.services() as services:
         token, secret = await services.tokens.add(
             user,
@@ -347,11 +347,11 @@ async def token_list(
 
 
 def _token_row(token: TokenInfo) -> tuple[object, ...]:
-    expiry = "revoked" if token.revoked_at is not None else when(token.expires_at)
+    expiry = "revoked" if token.revoked_at is not None else format_when(token.expires_at)
     if token.expires_at is not None and token.expires_at <= to_datetime(SystemClock().now()):
         expiry = "expired"
     workflows = "all" if token.workflows is None else ", ".join(token.workflows)
-    return token.id, token.user, token.label, ", ".join(token.roles), workflows, when(token.used_at), expiry
+    return token.id, token.user, token.label, ", ".join(token.roles), workflows, format_when(token.used_at), expiry
 
 
 @command("revoke", tokens)
@@ -393,7 +393,7 @@ async def audit_list(
 
 def _audit_row(entry: AuditEntry) -> tuple[object, ...]:
     subject = entry.request_id or entry.run_id
-    return entry.number, when(entry.at), entry.by, entry.via, entry.action, subject, to_json(entry.detail)
+    return entry.number, format_when(entry.at), entry.by, entry.via, entry.action, subject, to_json(entry.detail)
 
 
 @command("verify", audit)

@@ -19,7 +19,7 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say, writing_output
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
-from osprotocol.cli.values import is_duration, moment
+from osprotocol.cli.values import is_duration, parse_past_time
 
 if TYPE_CHECKING:
     from osprotocol.client import Client
@@ -75,7 +75,7 @@ async def audit_export(
             yield decision
 
     async with session.connect() as client:
-        decisions = counted(await _decisions(client, start, end))
+        decisions = counted(await _read_decisions(client, start, end))
         # The None makes `as_csv` write times in the time zone of this machine.
         async for chunk in as_csv(decisions, delimiter or ",", None) if format == "csv" else as_ndjson(decisions):
             with writing_output():
@@ -97,14 +97,18 @@ def _parse_bound(text: str | None, option: str) -> datetime | None:
     A duration such as ``30d`` means that long ago. A date or time without a zone is in the local time zone, and a date
     for ``--until`` includes that whole day.
     """
-    from osprotocol._text.audit_files import read_bound
+    from osprotocol._text.audit_files import parse_period_bound
 
     if text is None:
         return None
-    return moment(text, option) if is_duration(text) else read_bound(text, option, None, is_end=option == "--until")
+    return (
+        parse_past_time(text, option)
+        if is_duration(text)
+        else parse_period_bound(text, option, None, is_end=option == "--until")
+    )
 
 
-async def _decisions(client: Client, since: datetime | None, until: datetime | None) -> AsyncIterator[Decision]:
+async def _read_decisions(client: Client, since: datetime | None, until: datetime | None) -> AsyncIterator[Decision]:
     """Return an iterator over the decisions of a period. A bound of None leaves that side open.
 
     A database is read while the caller iterates. A server returns all decisions in one response.
@@ -120,7 +124,7 @@ async def _decisions(client: Client, since: datetime | None, until: datetime | N
         return read_decisions(engine.database, since, until)
     assert isinstance(engine, HttpEngine), "there are no other engines"
     period = {"since": since and since.isoformat(), "until": until and until.isoformat()}
-    page = await engine.calls.get("/audit/decisions", period)
+    page = await engine.transport.get("/audit/decisions", period)
 
     async def received() -> AsyncIterator[Decision]:
         for item in page["items"]:

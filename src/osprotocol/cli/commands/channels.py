@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import duration
 from osprotocol.cli.sources import read_file
-from osprotocol.cli.values import duration as read_duration
+from osprotocol.cli.values import parse_duration as read_duration
 from osprotocol.protocol.reach import Address
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
     from osprotocol.server.settings import ChannelSettings, SlackSettings
 
-_VARIABLE = re.compile(r"OSP_CHANNEL_([A-Za-z0-9_]+?)(_FILE)?")
+_CHANNEL_VARIABLE = re.compile(r"OSP_CHANNEL_([A-Za-z0-9_]+?)(_FILE)?")
 """Matches the variable of a channel. Group 1 is the channel's name; group 2 is set if the value is a file with the
 URL."""
 _SLACK_PREFIX_BY_VARIABLE = {"OSP_SLACK_BOT": "xoxb-", "OSP_SLACK_APP": "xapp-"}
@@ -45,7 +45,7 @@ def channel_settings() -> tuple[ChannelSettings | SlackSettings, ...]:
     if (slack := _slack_settings()) is not None:
         channel_by_name[slack.name] = slack
     for variable, value in sorted(os.environ.items()):
-        name_match = _VARIABLE.fullmatch(variable)
+        name_match = _CHANNEL_VARIABLE.fullmatch(variable)
         if name_match is None or not value:
             continue
         name, url = (

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from osprotocol._foundation.clock import SystemClock
-from osprotocol.cli.django_project import or_project
+from osprotocol.cli.django_project import targets_or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, to_json, write
 from osprotocol.cli.registry import command
@@ -53,7 +53,7 @@ async def check(
 
     if session.is_remote:
         raise NotSupportedError("check", "http", "use --db on the server's machine, or with a backup")
-    targets = or_project(targets)
+    targets = targets_or_project(targets)
     if not targets:
         raise CommandError("no TARGET; use a module or file with the new code, such as: osp check flow.py")
     results_by_workflow: dict[str, list[ReplayResult]] = defaultdict(list)
@@ -90,7 +90,7 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
     elif path.exists():
         yield path
     else:
-        raise session.no_database(path, "choose another one with --db")
+        raise session.no_database_error(path, "choose another one with --db")
 
 
 def _write_report(session: Session, workflow_name: str, results: list[ReplayResult]) -> None:

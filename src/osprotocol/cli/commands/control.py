@@ -2,11 +2,11 @@
 
 A command takes one of three paths, which differ in their output:
 
-- For a single run id, `_apply` calls a method of the run's `Execution`. ``--json`` prints the run's snapshot, and an
-  error ends the command.
-- For several ids or a filter, `_steer` sends a control command to the engine in bulk. Each run gets a `BulkResult`, and
-  an error affects only that run.
-- `_apply_to_each` has the same output as `_steer`, for the actions that have no bulk command.
+- For a single run id, `_apply_to_one` calls a method of the run's `Execution`. ``--json`` prints the run's snapshot,
+  and an error ends the command.
+- For several ids or a filter, `_apply_in_bulk` sends a control command to the engine in bulk. Each run gets a
+  `BulkResult`, and an error affects only that run.
+- `_apply_to_each` has the same output as `_apply_in_bulk`, for the actions that have no bulk command.
 
 `cli/registry.py` expands a parameter of type `RunFilter` into the options ``--status``, ``--workflow``, ``--label`` and
 ``--text``, and appends the `price` of a command, a warning about its consequences, to the help.
@@ -19,24 +19,24 @@ from typing import Annotated, Any
 
 import typer
 
-from osprotocol._client.bulk import ACTION_BY_COMMAND, PAUSING, Selector, reject_empty, rejected, steer
+from osprotocol._client.bulk import ACTION_BY_COMMAND, PAUSING_MESSAGE, RunSelector, failed_result, reject_empty, steer
 from osprotocol._client.engine_access import engine_of
-from osprotocol._foundation.ids import RUN_ID_CHARACTERS, id_ending, typed_id
+from osprotocol._foundation.ids import RUN_ID_CHARACTERS, normalize_id, parse_id_suffix
 from osprotocol._lifecycle import commands as c
 from osprotocol._terminal.repeated_sagas import saga_clause
 from osprotocol.cli.commands.requests import By, Reason
-from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended
-from osprotocol.cli.exits import CommandError, ExitCode, exit_code_for
+from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended_filter
+from osprotocol.cli.exits import CommandError, ExitCode, exit_code_for_error_code
 from osprotocol.cli.output import clean, say, to_json, write
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.client import Client, filter_of
-from osprotocol.errors import OSProtocolError, _prices
+from osprotocol.errors import OSProtocolError, _consequences
 from osprotocol.execution import Execution
 from osprotocol.protocol.events import CANCELLING, BulkResult
 from osprotocol.protocol.snapshot import RunSnapshot
 
-_NO_WORKER = "no running worker has workflow"
+_NO_WORKER_PREFIX = "no running worker has workflow"
 """The beginning of `RunSnapshot.stuck` for a run whose workflow no running worker has."""
 
 RunIds = Annotated[
@@ -61,12 +61,12 @@ async def pause(
         await execution.pause(reason, by=by)
         # A pause is settled once the running steps have finished.
         waits = [wait for wait in execution.waiting_on if wait.kind == "paused"]
-        return "paused" if all(wait.settled for wait in waits) else PAUSING
+        return "paused" if all(wait.settled for wait in waits) else PAUSING_MESSAGE
 
     if runs and len(runs) == 1 and not chosen:
-        return await _apply(session, runs[0], act)
-    # `_steer` replaces an empty name with the client's user, here and in the other commands.
-    return await _steer(session, runs, chosen, c.Pause(by or "", reason))
+        return await _apply_to_one(session, runs[0], act)
+    # `_apply_in_bulk` replaces an empty name with the client's user, here and in the other commands.
+    return await _apply_in_bulk(session, runs, chosen, c.Pause(by or "", reason))
 
 
 @command("resume")
@@ -83,7 +83,7 @@ async def resume(
     """Resume paused runs. Open requests stay open."""
     if restored:
         # `_empty` has the filter options that were given an empty value.
-        if runs or chosen or chosen._empty:
+        if runs or chosen or chosen._empty_options:
             raise CommandError("--restored applies to all restored runs; use it without run ids and filters")
         return await _resume_restored(session, by)
 
@@ -92,8 +92,8 @@ async def resume(
         return "resumed"
 
     if runs and len(runs) == 1 and not chosen:
-        return await _apply(session, runs[0], act)
-    return await _steer(session, runs, chosen, c.Resume(by or ""))
+        return await _apply_to_one(session, runs[0], act)
+    return await _apply_in_bulk(session, runs, chosen, c.Resume(by or ""))
 
 
 async def _resume_restored(session: Session, by: str | None) -> ExitCode:
@@ -134,9 +134,9 @@ async def cancel(
         return outcome if outcome == "cancelled" else CANCELLING
 
     if runs and len(runs) == 1 and not chosen:
-        return await _apply(session, runs[0], act)
+        return await _apply_to_one(session, runs[0], act)
     # The last argument is `graceful`.
-    return await _steer(session, runs, chosen, c.Cancel(by or "", reason, False if force else None))
+    return await _apply_in_bulk(session, runs, chosen, c.Cancel(by or "", reason, False if force else None))
 
 
 @command("delete")
@@ -150,17 +150,17 @@ async def delete(
         return "deleted"
 
     if len(runs) == 1:
-        return await _apply(session, runs[0], act)
+        return await _apply_to_one(session, runs[0], act)
     async with session.connect() as client:
         return await _apply_to_each(session, client, runs, act)
 
 
-@command("retry", price=_prices.RETRY)
+@command("retry", price=_consequences.RETRY)
 async def retry(
     session: Session,
     runs: RunIds = None,
     again: Annotated[
-        bool, typer.Option("--again", help=f"Retry a run that already has a successor; {_prices.RETRY_AGAIN}.")
+        bool, typer.Option("--again", help=f"Retry a run that already has a successor; {_consequences.RETRY_AGAIN}.")
     ] = False,
     by: By = None,
     *,
@@ -186,13 +186,13 @@ async def retry(
         if again or any(option is not None for option in (failure, ended_since, target)):
             options = "--again, --failure, --ended-since and --run"
             raise CommandError(f"--now is for runs that have not ended; leave out {options}")
-        return await _steer(session, runs, chosen, c.RetryNow(by or ""))
-    chosen.update(ended(failure, ended_since))
+        return await _apply_in_bulk(session, runs, chosen, c.RetryNow(by or ""))
+    chosen.update(ended_filter(failure, ended_since))
     if runs and len(runs) == 1 and not chosen:
         return await _retry_one(session, runs[0], target, again=again, by=by)
     if target is not None:
         raise CommandError("--run follows one run, so name exactly one, without filters; for many, start 'osp worker'")
-    return await _steer(session, runs, chosen, c.RetryRun(by or "", again))
+    return await _apply_in_bulk(session, runs, chosen, c.RetryRun(by or "", again))
 
 
 async def _retry_one(session: Session, run: str, target: str | None, *, again: bool, by: str | None) -> int:
@@ -210,10 +210,10 @@ async def _retry_one(session: Session, run: str, target: str | None, *, again: b
         snapshot = (await original.retry(again=again, by=by)).snapshot
         # This is a warning that the retry repeats the sagas that were rolled back, or "" if there is nothing to report.
         saga_warning = await saga_clause(original, snapshot.id)
-    if not session.is_remote and (snapshot.stuck or "").startswith(_NO_WORKER):
+    if not session.is_remote and (snapshot.stuck or "").startswith(_NO_WORKER_PREFIX):
         osp = session.command_prefix
         advice = f"start one with: {osp} worker TARGET  (or execute it here: {osp} retry {original.id} --run TARGET)"
-        obstacle = f"{_NO_WORKER} {snapshot.workflow!r}; {advice}"
+        obstacle = f"{_NO_WORKER_PREFIX} {snapshot.workflow!r}; {advice}"
     else:
         obstacle = snapshot.stuck or ""
     _write_new_run(session, snapshot, f"retry of {original.id}", obstacle)
@@ -222,7 +222,7 @@ async def _retry_one(session: Session, run: str, target: str | None, *, again: b
     return ExitCode.SUCCESS
 
 
-@command("fork", price=_prices.FORK)
+@command("fork", price=_consequences.FORK)
 async def fork(
     session: Session,
     run: RunId,
@@ -249,7 +249,7 @@ def _write_new_run(session: Session, snapshot: RunSnapshot, origin: str, obstacl
         say(f"started a {origin}" + (f"; {clean(obstacle)}" if obstacle else ""))
 
 
-async def _steer(
+async def _apply_in_bulk(
     session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.ControlCommand
 ) -> ExitCode:
     """Apply a control command to the named runs, or to all runs that match the filter, and print each result.
@@ -257,7 +257,7 @@ async def _steer(
     Exactly one of `runs` and `run_filter` must be given. Return the highest exit code of the results.
     """
     # An option with an empty value, as from an unset shell variable, must not silently select all runs.
-    reject_empty(dict.fromkeys(run_filter._empty, ""))
+    reject_empty(dict.fromkeys(run_filter._empty_options, ""))
     if bool(runs) == bool(run_filter):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
     async with session.connect() as client:
@@ -265,7 +265,7 @@ async def _steer(
         # With `only_applicable`, a filter without a status skips the runs whose status does not allow the action.
         success_text, selector = (
             ACTION_BY_COMMAND[type(action)].done,
-            Selector(engine, action, engine_filter, only_applicable=True),
+            RunSelector(engine, action, engine_filter, only_applicable=True),
         )
         matching_runs = [] if runs else await selector.all()
         run_ids = [await _full_id(client, run) for run in runs] if runs else [run.id for run in matching_runs]
@@ -283,10 +283,11 @@ async def _full_id(client: Client, run: str) -> str:
 
     If the lookup fails, the text is returned unchanged, and the bulk action reports the error for that run.
     """
-    # `typed_id` converts to lowercase. `id_ending` recognizes the console's short form, which is the end of an id.
-    is_complete = len(run) >= RUN_ID_CHARACTERS and not id_ending(typed_id(run))
+    # `normalize_id` converts to lowercase. `parse_id_suffix` recognizes the console's short form, which is the end of
+    # an id.
+    is_complete = len(run) >= RUN_ID_CHARACTERS and not parse_id_suffix(normalize_id(run))
     try:
-        return typed_id(run) if is_complete else (await client.get(run)).id
+        return normalize_id(run) if is_complete else (await client.get(run)).id
     except OSProtocolError:
         return run
 
@@ -297,10 +298,10 @@ def _write_result(session: Session, result: BulkResult) -> ExitCode:
         session.write(result, f"{result.run_id} {result.message}")
         return ExitCode.SUCCESS
     write(to_json(result)) if session.json else say(f"osp: {clean(result.message)}")
-    return exit_code_for(result.code)
+    return exit_code_for_error_code(result.code)
 
 
-async def _apply(session: Session, run: str, act: Act) -> ExitCode:
+async def _apply_to_one(session: Session, run: str, act: Act) -> ExitCode:
     """Apply `act` to a single run, and print the result. An error propagates and ends the command."""
     async with session.connect() as client:
         execution = await client.get(run)
@@ -317,7 +318,7 @@ async def _apply_to_each(session: Session, client: Client, runs: Sequence[str], 
             execution = await client.get(run)
             message = await act(execution)
         except OSProtocolError as error:
-            result = rejected(run, error)
+            result = failed_result(run, error)
         else:
             result = BulkResult(run_id=execution.id, ok=True, status=execution.status, message=message)
         exit_code = max(exit_code, _write_result(session, result))

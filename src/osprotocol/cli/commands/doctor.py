@@ -16,12 +16,12 @@ from collections.abc import Awaitable, Callable, Iterator
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
+from osprotocol._services.incidents.health_snapshot import HealthSnapshot, take_health_snapshot
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import Survey, take_survey
 from osprotocol._store.doctor import Finding, Level, not_checked
 from osprotocol._text.status import is_pause
-from osprotocol.cli.commands.queues import label_of, line_of
+from osprotocol.cli.commands.queues import incident_label, incident_line
 from osprotocol.cli.output import clean
 from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
 _MAX_LISTED = 5
-_CHECK_BY_KIND = {
+_CHECK_NAME_BY_INCIDENT_KIND = {
     "worker": "workers",
     "limited": "backlog",
     "schedule": "schedules",
@@ -47,11 +47,11 @@ _CHECK_BY_KIND = {
 These names are older than the kinds, and stay because they are part of the ``--json`` output.
 """
 _UNFINISHED_STATUSES = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
-_NEEDED_TO_OPEN = ("sqlite", "filesystem", "server", "schema", "integrity")
+_CHECKS_NEEDED_TO_OPEN = ("sqlite", "filesystem", "server", "schema", "integrity")
 """The checks of the first stage. If one of them is ``bad``, no client is opened."""
-_READ_TO_OPEN = ("migrations", "journal", "runs", "settings", "workers", "step_slots")
+_TABLES_READ_TO_OPEN = ("migrations", "journal", "runs", "settings", "workers", "step_slots")
 """The tables that a client reads when it connects."""
-_CLIENT_CHECKS = "workers, runs, requests, incidents and accounts"
+_CLIENT_CHECKS_TEXT = "workers, runs, requests, incidents and accounts"
 """Describes the second stage, for the message that it was skipped."""
 
 
@@ -75,13 +75,13 @@ async def check_everything(session: Session) -> list[Finding]:
     if [finding.check for finding in findings] == ["server"]:
         return findings  # The PostgreSQL server cannot be reached.
     if reason := _reason_not_to_open(findings):
-        return [*findings, Finding("opening", "note", f"not checked: {_CLIENT_CHECKS}; {reason}")]
+        return [*findings, Finding("opening", "note", f"not checked: {_CLIENT_CHECKS_TEXT}; {reason}")]
     try:
-        if lock := await _find_lock(session, _READ_TO_OPEN):
-            return [*findings, not_checked("opening", f"{_CLIENT_CHECKS}; {lock}")]
+        if lock := await _find_lock(session, _TABLES_READ_TO_OPEN):
+            return [*findings, not_checked("opening", f"{_CLIENT_CHECKS_TEXT}; {lock}")]
         async with session.connect() as client:
-            for check in _checks_of(client):
-                findings += await _attempt(session, check)
+            for check in _client_checks(client):
+                findings += await _run_check(session, check)
     except OSProtocolError as error:
         findings.append(Finding("opening", "bad", str(error)))
     return findings
@@ -90,7 +90,7 @@ async def check_everything(session: Session) -> list[Finding]:
 def _reason_not_to_open(findings: list[Finding]) -> str | None:
     """Return why no client may connect, given the findings about the database; None if connecting is safe."""
     level_by_check = {finding.check: finding.level for finding in findings}
-    for check in _NEEDED_TO_OPEN:
+    for check in _CHECKS_NEEDED_TO_OPEN:
         if level_by_check.get(check) == "bad":
             return f"first correct '{check}'"
     if level_by_check.get("schema") != "good":
@@ -98,15 +98,15 @@ def _reason_not_to_open(findings: list[Finding]) -> str | None:
     return None
 
 
-def _checks_of(client: Client) -> Iterator[_Check]:
+def _client_checks(client: Client) -> Iterator[_Check]:
     """Yield the checks of the second stage, which must run in this order.
 
     Three of them share the list `stuck_runs`. `_check_runs` fills it, `_check_incidents` removes the runs that an
-    incident explains, and `_check_unexplained` reports the rest.
+    incident explains, and `_check_unexplained_stuck_runs` reports the rest.
     """
     services = services_of(client)
     stuck_runs: list[RunSnapshot] = []
-    run_tables = (*_READ_TO_OPEN, "requests", "large_values", "step_waits", "step_limits")
+    run_tables = (*_TABLES_READ_TO_OPEN, "requests", "large_values", "step_waits", "step_limits")
     run_and_account_tables = (*run_tables, "users", "tokens", "addresses", "reach", "devices", "inboxes")
     # Only PostgreSQL has no path. For SQLite, the first stage has already verified the audit log.
     if services.database.path is None:
@@ -115,13 +115,13 @@ def _checks_of(client: Client) -> Iterator[_Check]:
     yield _Check("runs", lambda: _check_runs(client, stuck_runs), run_tables)
     yield _Check("requests", lambda: _check_requests(client), run_and_account_tables)
     yield _Check("incidents", lambda: _check_incidents(services, stuck_runs), None)
-    yield _Check("stuck", lambda: _check_unexplained(stuck_runs), ())
+    yield _Check("stuck", lambda: _check_unexplained_stuck_runs(stuck_runs), ())
     yield _Check("addresses", lambda: _check_notifications(services), run_and_account_tables)
     yield _Check("approvers", lambda: _check_approvers(services), run_and_account_tables)
     yield _Check("guards", lambda: _check_guards(services), run_and_account_tables)
 
 
-async def _attempt(session: Session, check: _Check) -> list[Finding]:
+async def _run_check(session: Session, check: _Check) -> list[Finding]:
     """Run one check and return its findings. A locked table or an error becomes a "not checked" finding."""
     try:
         if lock := await _find_lock(session, check.tables):
@@ -138,7 +138,7 @@ async def _find_lock(session: Session, tables: tuple[str, ...] | None) -> str | 
 
     A PostgreSQL client would wait for such a lock without a timeout, and `osp doctor` would hang.
     """
-    if not session.is_shared:
+    if not session.is_postgres:
         return None
     from osprotocol._postgres.doctor import find_lasting_lock
 
@@ -147,7 +147,7 @@ async def _find_lock(session: Session, tables: tuple[str, ...] | None) -> str | 
 
 def _check_database(session: Session) -> Iterator[Finding]:
     """Check the database itself, without connecting a client."""
-    if session.is_shared:
+    if session.is_postgres:
         require_postgres()
         from osprotocol._postgres.doctor import examine as examine_server
 
@@ -256,12 +256,12 @@ async def _check_requests(client: Client) -> list[Finding]:
 
 async def _check_incidents(services: Services, stuck_runs: list[RunSnapshot]) -> list[Finding]:
     """Report the incidents and the healthy schedules and webhooks. Remove the explained runs from `stuck_runs`."""
-    health = await take_survey(services.database, is_thorough=True)
+    health = await take_health_snapshot(services.database, is_thorough=True)
     incidents = find_incidents(health)
     return [*_incident_findings(incidents, stuck_runs), *_healthy_findings(health, incidents)]
 
 
-async def _check_unexplained(stuck_runs: list[RunSnapshot]) -> list[Finding]:
+async def _check_unexplained_stuck_runs(stuck_runs: list[RunSnapshot]) -> list[Finding]:
     """Report the stuck runs that no incident explains.
 
     These runs are damaged, or wait for a slot of a limit that will not become free by itself.
@@ -280,14 +280,16 @@ def _incident_findings(incidents: list[Incident], stuck_runs: list[RunSnapshot])
         if explained_runs := [run for run in stuck_runs if run.workflow in affected_workflows and not run.damaged]:
             stuck_runs[:] = [run for run in stuck_runs if run.workflow not in affected_workflows or run.damaged]
             yield Finding(
-                "stuck", "bad", f"{clean(incident.summary)}; {_describe_stuck(explained_runs)} {label_of(incident)}"
+                "stuck",
+                "bad",
+                f"{clean(incident.summary)}; {_describe_stuck(explained_runs)} {incident_label(incident)}",
             )
         else:
-            yield _finding_of(incident, line_of(incident))
-        yield from (_finding_of(effect, f"as a result: {line_of(effect)}") for effect in incident.effects)
+            yield _finding_of(incident, incident_line(incident))
+        yield from (_finding_of(effect, f"as a result: {incident_line(effect)}") for effect in incident.effects)
 
 
-def _healthy_findings(health: Survey, incidents: list[Incident]) -> Iterator[Finding]:
+def _healthy_findings(health: HealthSnapshot, incidents: list[Incident]) -> Iterator[Finding]:
     """Report the schedules and webhooks that have no incident."""
     if health.schedules and not any(schedule.warning for schedule in health.schedules):
         paused_count = sum(schedule.paused_at is not None for schedule in health.schedules)
@@ -298,7 +300,9 @@ def _healthy_findings(health: Survey, incidents: list[Incident]) -> Iterator[Fin
 
 
 def _finding_of(incident: Incident, text: str) -> Finding:
-    return Finding(_CHECK_BY_KIND.get(incident.kind, incident.kind), "bad" if incident.fails_doctor else "note", text)
+    return Finding(
+        _CHECK_NAME_BY_INCIDENT_KIND.get(incident.kind, incident.kind), "bad" if incident.fails_doctor else "note", text
+    )
 
 
 def _describe_stuck(runs: list[RunSnapshot]) -> str:

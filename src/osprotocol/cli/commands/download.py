@@ -15,7 +15,7 @@ import typer
 
 from osprotocol._foundation.platform import system
 from osprotocol._values.attachments import attachments_in
-from osprotocol.cli.commands.runs import find
+from osprotocol.cli.commands.runs import find_run_or_request
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import to_json, write
 from osprotocol.cli.registry import command
@@ -30,7 +30,7 @@ async def download(
 ) -> None:
     """Save the files in the payload of a request. No existing file is overwritten."""
     async with session.connect() as client:
-        _, found_request = await find(client, request)
+        _, found_request = await find_run_or_request(client, request)
         if found_request is None:
             raise CommandError(f"{request} is a run; 'osp inbox --run {request}' lists its requests")
         # `original` is the payload before an approver changed it.

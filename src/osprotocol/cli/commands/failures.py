@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.platform import system
-from osprotocol.cli.commands.runs import EndedSince, ended
-from osprotocol.cli.output import clean, say, short, when
+from osprotocol.cli.commands.runs import EndedSince, ended_filter
+from osprotocol.cli.output import clean, format_when, say, short
 from osprotocol.cli.registry import OfWorkflow, WithLabel, command
 from osprotocol.cli.session import Session
 from osprotocol.client import filter_of
-from osprotocol.errors import _prices
+from osprotocol.errors import _consequences
 from osprotocol.protocol.failures import COLUMNS, Failure
 
 _DEFAULT_PERIOD = "24h"
@@ -33,7 +33,7 @@ async def failures(
     """
     since = ended_since or _DEFAULT_PERIOD
     async with session.connect() as client:
-        run_filter = filter_of(workflow=workflow, label=label, **ended(None, since))
+        run_filter = filter_of(workflow=workflow, label=label, **ended_filter(None, since))
         # Call the engine directly: the filter has real times, which `Client.failures` would convert as if they came
         # from a test's frozen clock. `COLUMNS` is the number of time buckets in which each failure is counted.
         report = await engine_of(client).failures(run_filter, COLUMNS)
@@ -42,7 +42,7 @@ async def failures(
         first_failure = report.items[0]
         retry_command = f"osp retry --failure {first_failure.id} --ended-since {system.quote(clean(since))}"
         # Warn about what a retry executes again before suggesting one.
-        say(_prices.RETRY)
+        say(_consequences.RETRY)
         say(f"{report.runs} runs failed; to retry the {first_failure.runs} of the first line: {retry_command}")
 
 
@@ -50,7 +50,7 @@ def _row(failure: Failure) -> tuple[object, ...]:
     return (
         failure.id,
         failure.runs,
-        when(failure.last_at),
+        format_when(failure.last_at),
         failure.workflow,
         short(f"{failure.type}: {failure.message}", _MAX_ERROR_CHARACTERS),
     )

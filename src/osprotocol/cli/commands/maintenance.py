@@ -20,7 +20,7 @@ from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import OfWorkflow, WithLabel, command
 from osprotocol.cli.session import Session
-from osprotocol.cli.values import is_bare_number, moment
+from osprotocol.cli.values import is_bare_number, parse_past_time
 from osprotocol.connect import require_postgres
 
 
@@ -75,7 +75,7 @@ async def prune(
 
     An age without a unit is seconds; in a terminal, the command then asks first.
     """
-    before = moment(older_than, "--older-than")
+    before = parse_past_time(older_than, "--older-than")
     async with session.connect() as client:
         if is_bare_number(older_than):
             await _confirm_seconds(session, older_than.strip())
@@ -117,7 +117,7 @@ async def migrate(
     Workers and servers do this when they start, if their role is allowed to.
     """
     # `is_shared` means that the database is PostgreSQL.
-    if not session.is_shared:
+    if not session.is_postgres:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
     require_postgres()
     from osprotocol._postgres.connections.address import parse_address

@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol.cli.commands.workers import Concurrency, Targets
-from osprotocol.cli.django_project import or_project
+from osprotocol.cli.django_project import targets_or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.output import say
-from osprotocol.cli.queues import Queues, served_by
+from osprotocol.cli.queues import Queues, worker_scope
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_selection
@@ -47,10 +47,10 @@ async def mcp(session: Session, targets: Targets = None, queue: Queues = None, c
         say("waiting for an MCP client, which should start this command itself; press Ctrl-C to stop")
     # Do this before any user code is imported: whatever that code printed would corrupt the protocol.
     input_fd, output_fd = _reserve_stdio()
-    targets = [] if session.is_remote else or_project(targets)
+    targets = [] if session.is_remote else targets_or_project(targets)
     # This imports the targets. The result has the names of the workflows to execute, or is None for all.
     selected = load_selection(targets)
-    queues = served_by(targets, selected, queue).queues
+    queues = worker_scope(targets, selected, queue).queues
     # Import this before the worker starts, because the slow import would block its runs.
     import_module("osprotocol.server.agents.mcp")
     show_warnings()
@@ -60,7 +60,7 @@ async def mcp(session: Session, targets: Targets = None, queue: Queues = None, c
         ) as client:
             server_url = (session.address or "").rstrip("/") if session.is_remote else None
             server_task = asyncio.create_task(_serve(client, server_url, input_fd, output_fd))
-            interrupt_task = asyncio.create_task(interrupts.came.wait())
+            interrupt_task = asyncio.create_task(interrupts.signal_received.wait())
             try:
                 await asyncio.wait((server_task, interrupt_task), return_when=asyncio.FIRST_COMPLETED)
                 if server_task.done():

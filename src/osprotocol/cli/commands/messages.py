@@ -14,7 +14,7 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.sources import text_of
-from osprotocol.cli.values import value_for
+from osprotocol.cli.values import parse_value
 
 
 @command("send")
@@ -44,7 +44,7 @@ async def send(
         raise CommandError("use --key KEY, or --run RUN for a single run")
     # `text_of` reads @FILE and standard input. With the empty schema, the value is JSON if it parses, and otherwise
     # text.
-    content = value_for(text_of(value), {}, "message")
+    content = parse_value(text_of(value), {}, "message")
     async with session.connect() as client:
         if run is not None:
             execution = await client.get(run)

@@ -21,7 +21,7 @@ from osprotocol.protocol._pauses import PauseKind
 Name = Annotated[str, typer.Argument(metavar="NAME", help="As in 'osp queues'.")]
 
 
-def _register(kind: PauseKind) -> None:
+def _register_group(kind: PauseKind) -> None:
     """Register the group `osp queue` or `osp workflow`, with its commands ``pause`` and ``resume``."""
     commands = group(kind, f"Pause or resume a whole {kind}.")
 
@@ -44,5 +44,5 @@ def _register(kind: PauseKind) -> None:
         await change(session, name, False, None, by)
 
 
-_register("queue")
-_register("workflow")
+_register_group("queue")
+_register_group("workflow")

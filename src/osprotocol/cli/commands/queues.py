@@ -2,7 +2,7 @@
 
 Each row is a `QueueHealth`. Below the table, the command lists the incidents that those figures reveal. An incident is
 one cause of work not happening, such as a workflow without a worker. `osp doctor` formats incidents with the same two
-functions, `line_of` and `label_of`.
+functions, `incident_line` and `incident_label`.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from osprotocol.cli.session import Session
 from osprotocol.protocol._queues import LimitedSteps, QueueHealth
 
 _COLUMNS = "WORKFLOW QUEUE READY OLDEST LIMITED EXECUTING RETRYING STOPPED PAUSED WORKERS ENDED/H MEDIAN"
-_DETAIL_CHARACTERS = 600
+_MAX_DETAIL_CHARACTERS = 600
 
 
 @command("queues")
 async def queues(session: Session) -> None:
     """Show what waits, executes, retries or is paused, by workflow and queue."""
+    from osprotocol._services.incidents.health_snapshot import HealthSnapshot
     from osprotocol._services.incidents.rules import find_incidents
-    from osprotocol._services.incidents.survey import Survey
 
     async with session.connect() as client:
         queue_healths = await engine_of(client).queues()
@@ -34,8 +34,10 @@ async def queues(session: Session) -> None:
     else:
         session.write_list(queue_healths, _COLUMNS.split(), _row, "no runs or workers yet")
     # This health snapshot has only the queue figures, so it reveals only the incidents that follow from them.
-    for incident in () if session.json else find_incidents(Survey(to_datetime(SystemClock().now()), queue_healths)):
-        say(line_of(incident))
+    for incident in (
+        () if session.json else find_incidents(HealthSnapshot(to_datetime(SystemClock().now()), queue_healths))
+    ):
+        say(incident_line(incident))
 
 
 def _row(health: QueueHealth) -> tuple[object, ...]:
@@ -68,16 +70,16 @@ def _limited_steps_text(waiting: LimitedSteps) -> str:
     return f"{waiting.limit}: {waiting.steps:,} ({waiting.reason}{until})"
 
 
-def line_of(incident: Incident) -> str:
+def incident_line(incident: Incident) -> str:
     """Return an incident as one line, with its summary, detail, remedy, severity and age.
 
     The detail is redacted as in a worker's log, because these reports end up in tickets and in the logs of monitors.
     """
-    detail = short(redact_text(incident.detail, fully=True), _DETAIL_CHARACTERS)
-    return f"{clean(incident.summary)}{detail and ': '}{detail}; {clean(incident.remedy)} {label_of(incident)}"
+    detail = short(redact_text(incident.detail, fully=True), _MAX_DETAIL_CHARACTERS)
+    return f"{clean(incident.summary)}{detail and ': '}{detail}; {clean(incident.remedy)} {incident_label(incident)}"
 
 
-def label_of(incident: Incident) -> str:
+def incident_label(incident: Incident) -> str:
     """Return an incident's severity and, if known, its age, in parentheses."""
     since = "" if incident.since is None else f", for {rough(so_far(incident.since))}"
     return f"({incident.severity}{since})"

@@ -13,9 +13,9 @@ import typer
 from osprotocol._client.engine_access import engine_of
 from osprotocol._http.bodies import body_of
 from osprotocol._http.engine import HttpEngine
-from osprotocol._http.updates import as_promised, load
-from osprotocol.cli.commands.requests import Reason, only_open
-from osprotocol.cli.commands.runs import find
+from osprotocol._http.updates import load, translate_response_errors
+from osprotocol.cli.commands.requests import Reason, only_open_request
+from osprotocol.cli.commands.runs import find_run_or_request
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import command
@@ -42,9 +42,9 @@ async def reassign(
     """
     async with session.connect() as client:
         if request is not None:
-            execution, named_request = await find(client, request)
+            execution, named_request = await find_run_or_request(client, request)
             # The argument may be a shortened id, or the id of a run. Replace it with the full id of the request.
-            request = (named_request or await only_open(execution, ("approval", "input"))).id
+            request = (named_request or await only_open_request(execution, ("approval", "input"))).id
         results = await _reassign(client, old, new, request, reason)
     for result in results:
         text = f"{new} answers for {old}" if result.problem is None else f"not reassigned: {result.problem}"
@@ -68,7 +68,7 @@ async def _reassign(
     if not isinstance(engine, HttpEngine):
         return await services_of(client).reassignment.reassign(old, new, request_id, reason, by=client.person)
     body = ReassignBody.model_validate({"from": old, "to": new, "requestId": request_id, "reason": reason})
-    response = await engine.calls.post("/requests/reassign", body_of(body))
+    response = await engine.transport.post("/requests/reassign", body_of(body))
     # This turns a malformed response into an `EngineError`.
-    with as_promised():
+    with translate_response_errors():
         return [load(Reassignment, item) for item in response["items"]]

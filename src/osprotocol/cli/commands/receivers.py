@@ -61,7 +61,7 @@ async def receiver_add(
     first line of standard input.
     """
     from osprotocol._services.webhooks.receivers import Receiver
-    from osprotocol.server.signatures import SCHEMES, key_of
+    from osprotocol.server.signatures import SCHEMES, decode_secret
 
     if scheme.lower() not in SCHEMES:
         raise CommandError(f"--scheme: must be one of {', '.join(SCHEMES)}, not {scheme!r}")
@@ -75,7 +75,7 @@ async def receiver_add(
         raise CommandError(f"the secret is missing; pass it on standard input: cat FILE | osp receiver add {name} ...")
     if scheme == "standard":
         # This raises if the secret is not a valid Standard Webhooks secret.
-        key_of(secret)
+        decode_secret(secret)
     receiver = Receiver(name, scheme, secret, key, workflow)
     # With `alternative=None`, the error for a server's URL suggests only --db.
     async with session.services(create=True, alternative=None) as services:

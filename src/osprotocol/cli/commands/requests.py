@@ -23,27 +23,27 @@ from osprotocol._lifecycle.votes import ambiguous_request_error
 from osprotocol._store.successors import note_from_snapshots
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
-from osprotocol._text.refusals import is_refusal
+from osprotocol._text.refusals import sounds_like_no
 from osprotocol._text.request_search import has_words
-from osprotocol._text.status import approvals_of, lasting_message, now_asked, starters_text, tally
-from osprotocol.cli.commands.runs import all_requests, find
+from osprotocol._text.status import approvals_of, current_approvers, message_without_problem, starters_text, tally
+from osprotocol.cli.commands.runs import all_requests, find_run_or_request
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
 from osprotocol.cli.interactive.forms import (
     InputEndedError,
     ask_answer,
-    ask_what_is_meant,
+    clarify_refusal,
     show_payload,
     warn_of_refusal,
 )
 from osprotocol.cli.interactive.terminal import Terminal
-from osprotocol.cli.output import clean, on_terminal, say, short, to_json, when, write
+from osprotocol.cli.output import clean, format_when, is_stdout_terminal, say, short, to_json, write
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.sources import text_of
-from osprotocol.cli.values import readers_mark, value_for
+from osprotocol.cli.values import locale_decimal_mark, parse_value
 from osprotocol.client import Client
-from osprotocol.errors import RequestClosedError, RequestNotFoundError, _prices
+from osprotocol.errors import RequestClosedError, RequestNotFoundError, _consequences
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
 
@@ -88,7 +88,7 @@ async def inbox(
         run_id = (await client.get(run)).id if run is not None else None
         requests = await all_requests(client, open=not closed, person=person, kind=kind, run_id=run_id)
     # The search matches numbers as they are displayed, with the decimal mark of the terminal's locale.
-    decimal_mark = readers_mark()
+    decimal_mark = locale_decimal_mark()
     requests = [
         request
         for request in requests
@@ -100,19 +100,19 @@ async def inbox(
 
 
 def _row(request: Request, closed: bool) -> tuple[object, ...]:
-    approvers = ", ".join(now_asked(request))
+    approvers = ", ".join(current_approvers(request))
     if request.required_approvals > 1:
         approvers = f"{approvers or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
-    outcome_or_expiry = request.status if closed else when(request.expires_at)
+    outcome_or_expiry = request.status if closed else format_when(request.expires_at)
     # Only a terminal gets the column STARTED BY, because scripts rely on the columns in a pipe.
-    starter_cells = [starters_text(request.started_by)] if on_terminal() else []
+    starter_cells = [starters_text(request.started_by)] if is_stdout_terminal() else []
     return (
         request.id,
         request.kind,
         request.workflow,
         _prompt_text(request),
         approvers,
-        when(request.opened_at),
+        format_when(request.opened_at),
         outcome_or_expiry,
         *starter_cells,
     )
@@ -124,11 +124,11 @@ def _prompt_text(request: Request) -> str:
     The details are the request's message, followed by the changes that approvers made. If there are no changes, the
     values of the payload that the prompt does not mention take their place.
     """
-    facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt, readers_mark())
+    facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt, locale_decimal_mark())
     details = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
     if changes := changes_of(request):
         details = f"changed: {summary(changes)}"
-    if message := lasting_message(request):
+    if message := message_without_problem(request):
         details = f"{message} {details}".strip()
     return f"{short(request.prompt)} ({short(details, _MAX_DETAIL_CHARACTERS)})" if details else short(request.prompt)
 
@@ -155,10 +155,10 @@ async def approve(
     A graph's interrupt() returns True.
     """
     async with session.connect() as client:
-        execution, open_request = await find(client, request)
+        execution, open_request = await find_run_or_request(client, request)
         edited_payload = None
         if value:
-            open_request = open_request or await only_open(execution, ("approval",))
+            open_request = open_request or await only_open_request(execution, ("approval",))
             if is_interrupt(open_request):
                 raise CommandError(
                     f"--value: approve answers an interrupt with True; use: osp respond {open_request.id} VALUE"
@@ -167,7 +167,7 @@ async def approve(
             edited_payload = changed_payload(value, open_request, seen)
         request_id = open_request.id if open_request else None
         answered = await execution.approve(reason, value=edited_payload, request_id=request_id, by=by, seen=seen)
-        await _write_receipt(session, client, answered)
+        await _write_answered_request(session, client, answered)
 
 
 @command("reject")
@@ -177,11 +177,11 @@ async def reject(session: Session, request: RequestId, reason: Reason = None, by
     A graph's interrupt() returns False.
     """
     async with session.connect() as client:
-        execution, named_request = await find(client, request)
+        execution, named_request = await find_run_or_request(client, request)
         answered = await execution.reject(
             reason, request_id=named_request.id if named_request else None, by=by, seen=seen
         )
-        await _write_receipt(session, client, answered)
+        await _write_answered_request(session, client, answered)
 
 
 @command("delegate")
@@ -197,12 +197,12 @@ async def delegate(
     You can still answer it until that person does.
     """
     async with session.connect() as client:
-        execution, named_request = await find(client, request)
+        execution, named_request = await find_run_or_request(client, request)
         delegated = await execution.delegate(to, reason, request_id=named_request.id if named_request else None, by=by)
         session.write(delegated, f"{delegated.id}: {to} can answer for {by or client.person}")
 
 
-@command("respond", price=f"if you accept a recorded result, {_prices.ACCEPT}")
+@command("respond", price=f"if you accept a recorded result, {_consequences.ACCEPT}")
 async def respond(
     session: Session,
     request: RequestId,
@@ -222,35 +222,37 @@ async def respond(
     for an undo, or with {"action": "skip", "value": ...} for an interrupted step.
     """
     async with session.connect() as client:
-        execution, named_request = await find(client, request)
-        open_request = named_request or await only_open(execution, ("input", "attention"), value)
+        execution, named_request = await find_run_or_request(client, request)
+        open_request = named_request or await only_open_request(execution, ("input", "attention"), value)
         try:
             answer = await _read_answer(session, open_request, value)
         except InputEndedError:
             raise CommandError("no answer; the request stays open") from None
-        similar_requests = await _with_same_mismatch(client, open_request) if alike else []
+        similar_requests = await _requests_with_same_mismatch(client, open_request) if alike else []
         # With "alike", each run also accepts the same edit at its other positions.
         if alike and answer in ("accept", {"action": "accept"}):
             answer = {"action": "accept", "alike": True}
-        await _write_receipt(
+        await _write_answered_request(
             session, client, await execution.respond(answer, request_id=open_request.id, by=by, seen=seen)
         )
         for similar_request in similar_requests:
             with suppress(RequestClosedError):  # Another person may have answered it in the meantime.
-                await _write_receipt(session, client, await similar_request.respond(answer, by=by))
+                await _write_answered_request(session, client, await similar_request.respond(answer, by=by))
 
 
-async def _with_same_mismatch(client: Client, request: Request) -> list[Request]:
+async def _requests_with_same_mismatch(client: Client, request: Request) -> list[Request]:
     """Return the other open attention requests about the same mismatch between code and journal."""
-    if _mismatch_of(request) is None:
+    if _mismatch_identity(request) is None:
         raise CommandError(f"--alike: request {request.id} is not about changed code; answer it without --alike")
     attention_requests = await all_requests(client, kind="attention")
     return [
-        other for other in attention_requests if other.id != request.id and _mismatch_of(other) == _mismatch_of(request)
+        other
+        for other in attention_requests
+        if other.id != request.id and _mismatch_identity(other) == _mismatch_identity(request)
     ]
 
 
-def _mismatch_of(request: Request) -> tuple[object, ...] | None:
+def _mismatch_identity(request: Request) -> tuple[object, ...] | None:
     """Return a value that is equal for requests about the same mismatch between code and journal.
 
     Return None if the request is not about a mismatch. `_runtime/calls/mismatch.py` builds the payload, in which
@@ -281,7 +283,7 @@ def _mismatch_of(request: Request) -> tuple[object, ...] | None:
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
 
-async def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: str | None = None) -> Request:
+async def only_open_request(execution: Execution[Any], kinds: tuple[str, ...], answer: str | None = None) -> Request:
     """Return the run's only open request of the given kinds. Raise an error if there is none, or more than one.
 
     `answer` matters if the run is also held because its database was restored from a backup. The answer ``retry`` then
@@ -310,13 +312,13 @@ async def _read_answer(session: Session, request: Request, argument: str | None)
     """
     if argument is not None:
         text = text_of(argument)
-        value = value_for(text, request.schema_ or {}, "answer")
+        value = parse_value(text, request.schema_ or {}, "answer")
         # The text differs from the argument if it was read from a file or from standard input.
         was_entered_by_hand = session.interactive and text == argument
         # An interrupt without a schema takes "no" as text, which is truthy in the graph's code. A person who has typed
         # such a refusal is asked whether False was meant.
-        is_ambiguous = is_untyped_interrupt(request) and request.status == "open" and is_refusal(value)
-        return await ask_what_is_meant(Terminal(), value) if was_entered_by_hand and is_ambiguous else value
+        is_ambiguous = is_untyped_interrupt(request) and request.status == "open" and sounds_like_no(value)
+        return await clarify_refusal(Terminal(), value) if was_entered_by_hand and is_ambiguous else value
     if not session.interactive:
         raise CommandError(f"no answer to {short(request.prompt)!r}; use: osp respond {request.id} VALUE")
     say(clean(request.prompt, lines=True))
@@ -324,7 +326,7 @@ async def _read_answer(session: Session, request: Request, argument: str | None)
     return await ask_answer(Terminal(), request)
 
 
-def _say_what_interrupt_got(request: Request) -> None:
+def _report_interrupt_result(request: Request) -> None:
     """Report the boolean that ``interrupt()`` returns, or warn if it returns a refusal as text.
 
     Nothing is printed for other requests.
@@ -334,7 +336,7 @@ def _say_what_interrupt_got(request: Request) -> None:
     warn_of_refusal(request)
 
 
-async def _write_receipt(session: Session, client: Client, request: Request) -> None:
+async def _write_answered_request(session: Session, client: Client, request: Request) -> None:
     """Print the state of a request that has just been answered.
 
     An approval stays open if it needs more votes. If the request is closed but its run cannot continue, for example
@@ -342,10 +344,10 @@ async def _write_receipt(session: Session, client: Client, request: Request) -> 
     """
     if not session.json and (changes := changes_of(request)):
         say(clean(f"changed: {summary(changes)}"))
-    if not session.json and (message := lasting_message(request)):
+    if not session.json and (message := message_without_problem(request)):
         say(clean(f"Note: {message}"))
     if not session.json:
-        _say_what_interrupt_got(request)
+        _report_interrupt_result(request)
     if session.json:
         write(to_json(request))
     elif request.status == "open":

@@ -35,14 +35,14 @@ async def retry_here(session: Session, run_id: str, target: str, *, again: bool,
     # First connect without a worker, which would begin to execute other runs even if this run cannot be retried.
     async with session.connect() as client:
         original = (await client.get(run_id)).snapshot
-        unfinished_retry_id = None if again else await _unfinished_retry(client, original)
+        unfinished_retry_id = None if again else await _unfinished_retry_id(client, original)
         # The log lines that an unfinished retry has already written are not printed again.
         old_log_by_run = (
             {}
             if unfinished_retry_id is None
             else {unfinished_retry_id: await last_log_number(await client.get(unfinished_retry_id))}
         )
-    _check_unsuccessful(session, original, target)
+    _check_retryable(session, original, target)
     workflow = await _workflow_of(session, original, target)
 
     # `Foreground.follow` calls this with its own client, once it has connected.
@@ -61,11 +61,13 @@ async def retry_here(session: Session, run_id: str, target: str, *, again: bool,
         return execution
 
     queues = frozenset((DEFAULT_QUEUE, original.queue or workflow.queue))
-    foreground = Foreground(session, target, workflow, queues, is_repeatable=not again, old_log_by_run=old_log_by_run)
+    foreground = Foreground(
+        session, target, workflow, queues, is_repeatable=not again, shown_log_number_by_run=old_log_by_run
+    )
     return await foreground.follow(begin)
 
 
-async def _unfinished_retry(client: Client, run: RunSnapshot) -> str | None:
+async def _unfinished_retry_id(client: Client, run: RunSnapshot) -> str | None:
     """Return the id of a run's newest successor if that is a retry that has not ended; otherwise None."""
     if run.successor is None:
         return None
@@ -77,7 +79,7 @@ async def _unfinished_retry(client: Client, run: RunSnapshot) -> str | None:
     return successor.id if is_retry and not successor.status.is_final else None
 
 
-def _check_unsuccessful(session: Session, run: RunSnapshot, target: str) -> None:
+def _check_retryable(session: Session, run: RunSnapshot, target: str) -> None:
     """Raise `InvalidTransitionError` unless the run has failed or was cancelled."""
     if run.status in (RunStatus.FAILED, RunStatus.CANCELLED):
         return

@@ -4,7 +4,7 @@ The command finds the workflow that the target names, builds the run's options a
 paths:
 
 - With ``--each``, `run_each.py` starts a run for each line of a file.
-- With ``--detach``, `_detach` starts the run and prints its id.
+- With ``--detach``, `_start_detached` starts the run and prints its id.
 - Otherwise `Foreground` (`cli/interactive/foreground.py`) displays the run's progress and prompts for answers. It also
   makes this process a worker, unless the URL is a server's.
 
@@ -19,24 +19,31 @@ from typing import Annotated, Any, NamedTuple
 
 import typer
 
-from osprotocol._definition.parameters import Arguments, named_by_shape
+from osprotocol._definition.parameters import Arguments, as_named_fields_by_shape
 from osprotocol._definition.queues import DEFAULT_QUEUE, chosen_queues
 from osprotocol._foundation.platform import system
-from osprotocol._terminal.hints import Hints, had_ended
+from osprotocol._terminal.hints import Hints, had_already_ended
 from osprotocol._terminal.text import real_now
 from osprotocol._text.status import is_pause
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.foreground import Foreground
-from osprotocol.cli.interactive.forms import InputEndedError, ask_missing
+from osprotocol.cli.interactive.forms import InputEndedError, ask_missing_fields
 from osprotocol.cli.interactive.interrupted import Choice, ask_about_interrupted
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflow
-from osprotocol.cli.values import duration, input_of, labels, retry, start_time, wanted
+from osprotocol.cli.values import (
+    arguments_usage,
+    parse_duration,
+    parse_input,
+    parse_labels,
+    parse_retry,
+    parse_start_time,
+)
 from osprotocol.client import Client
 from osprotocol.errors import UnknownWorkflowError
 from osprotocol.execution import Execution
@@ -45,7 +52,7 @@ from osprotocol.protocol.timeout import Timeout
 from osprotocol.workflow import Workflow, known_queues, served_workflow
 
 
-class _Start(NamedTuple):
+class _NewRun(NamedTuple):
     """The run that the command line asks for, before it is started.
 
     Attributes:
@@ -58,7 +65,7 @@ class _Start(NamedTuple):
     workflow: Workflow[..., Any]
     arguments: Arguments
 
-    async def send(self, client: Client) -> Execution[Any]:
+    async def start(self, client: Client) -> Execution[Any]:
         """Start the run on a client, and return its handle."""
         args, kwargs = self.arguments
         return await client.start(self.workflow, *args, **kwargs)
@@ -140,11 +147,11 @@ async def run(
     executes_elsewhere = detach or each is not None or session.is_remote
     options = RunOptions(
         timeout=attempt_timeout,
-        retry=retry(retries) if retries else None,
-        labels=labels(label or []),
+        retry=parse_retry(retries) if retries else None,
+        labels=parse_labels(label or []),
         idempotency_key=key,
-        start_at=None if at is None else start_time(at, "--at"),
-        expires=None if expires is None else start_time(expires, "--expires"),
+        start_at=None if at is None else parse_start_time(at, "--at"),
+        expires=None if expires is None else parse_start_time(expires, "--expires"),
         queue=_queue_of_run(workflow, queues, executes_elsewhere=executes_elsewhere),
     )
     scripted_answers = Answers(answers) if answers is not None else None
@@ -153,9 +160,9 @@ async def run(
     if each is not None:
         return await start_each(session, workflow, each, words, target)
     # In a terminal, this prompts for any missing input.
-    new_run = _Start(target, workflow, await input_from(session, workflow, schema, words))
+    new_run = _NewRun(target, workflow, await input_from(session, workflow, schema, words))
     if detach:
-        return await _detach(session, new_run)
+        return await _start_detached(session, new_run)
     return await _continue_or_start(
         Foreground(session, target, workflow, queues, scripted_answers, wait, quiet), new_run
     )
@@ -165,10 +172,10 @@ def _timeout_of(timeout: str | None, on_timeout: str) -> Timeout | None:
     action = on_timeout.lower()
     if action not in ("fail", "cancel", "continue"):
         raise CommandError(f"--on-timeout: must be fail, cancel or continue, not {action!r}")
-    return Timeout(ms=duration(timeout, "--timeout"), on_timeout=action) if timeout else None  # type: ignore[arg-type]
+    return Timeout(ms=parse_duration(timeout, "--timeout"), on_timeout=action) if timeout else None  # type: ignore[arg-type]
 
 
-async def _continue_or_start(foreground: Foreground, new_run: _Start) -> int:
+async def _continue_or_start(foreground: Foreground, new_run: _NewRun) -> int:
     """Start the run and follow it, unless the user chooses to continue an interrupted run. Return the exit code.
 
     If an earlier `osp run` with the same input was interrupted, a user at a terminal has three choices: to start a new
@@ -184,11 +191,11 @@ async def _continue_or_start(foreground: Foreground, new_run: _Start) -> int:
     foreground = replace(foreground, is_repeatable=may_ask or has_key)
     interrupted = await ask_about_interrupted(session, new_run.workflow, new_run.arguments) if may_ask else None
     if interrupted is None or interrupted.choice is Choice.NEW:
-        return await foreground.follow(new_run.send)
+        return await foreground.follow(new_run.start)
     # The log lines that the interrupted run has already written are not printed again.
-    foreground = replace(foreground, old_log_by_run={interrupted.run_id: interrupted.log_number})
+    foreground = replace(foreground, shown_log_number_by_run={interrupted.run_id: interrupted.log_number})
     if interrupted.choice is Choice.RESTART:
-        return await foreground.follow(new_run.send, replaces=interrupted.run_id)
+        return await foreground.follow(new_run.start, replaces=interrupted.run_id)
     return await foreground.follow(lambda client: client.get(interrupted.run_id, new_run.workflow))
 
 
@@ -238,18 +245,18 @@ async def input_from(
         if words:
             raise CommandError(f"workflow {workflow.name!r} takes no input, but got {words[0]!r}", "input")
         return (), {}
-    value = input_of(words, schema, subject)
+    value = parse_input(words, schema, subject)
     if not words and schema.get("required") and not session.interactive:
-        raise CommandError(f"{subject} is missing; use {wanted(schema)}", "input")
+        raise CommandError(f"{subject} is missing; use {arguments_usage(schema)}", "input")
     if session.interactive:
         try:
-            value = await ask_missing(Terminal(), named_by_shape(value, schema), schema, schema)
+            value = await ask_missing_fields(Terminal(), as_named_fields_by_shape(value, schema), schema, schema)
         except InputEndedError:
             raise CommandError(f"{subject} is missing", "input") from None
     return workflow.parameters.read(value)
 
 
-async def _detach(session: Session, new_run: _Start) -> int:
+async def _start_detached(session: Session, new_run: _NewRun) -> int:
     """Start the run and print its id, without executing or following it.
 
     A hint follows if the idempotency key found a run that had already ended, if the run's queue or workflow is paused,
@@ -257,9 +264,9 @@ async def _detach(session: Session, new_run: _Start) -> int:
     """
     async with session.connect(create=True) as client:
         began_at = real_now()
-        snapshot = (await new_run.send(client)).snapshot
+        snapshot = (await new_run.start(client)).snapshot
     session.write(snapshot, snapshot.id)
-    if had_ended(snapshot, began_at) and not session.json:
+    if had_already_ended(snapshot, began_at) and not session.json:
         say(Hints(session.command_prefix, new_run.target, session.is_remote).ended_earlier(snapshot))
     elif is_pause(snapshot.stuck):
         say(clean(snapshot.stuck))

@@ -24,8 +24,8 @@ from osprotocol.errors import InvalidValueError, LimitExceededError
 from osprotocol.protocol.http import RunIds
 from osprotocol.workflow import Workflow
 
-_FILE_BYTES = 4 * limits.VALUE_BYTES
-_INPUT = re.compile(rf"[^\s{BYTE_ORDER_MARK}][^\r\n]*")
+_MAX_FILE_BYTES = 4 * limits.VALUE_BYTES
+_NON_BLANK_LINE = re.compile(rf"[^\s{BYTE_ORDER_MARK}][^\r\n]*")
 """Matches each non-blank line once. It is used to count the inputs before any of them is parsed."""
 
 
@@ -66,8 +66,10 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
     Raises:
         InvalidValueError: a line is not a valid input. The error names the line.
     """
-    text = read_stdin(max_bytes=_FILE_BYTES) if file == "-" else read_file(file, "--each", max_bytes=_FILE_BYTES)
-    if (count := sum(1 for _ in _INPUT.finditer(text))) > limits.MANY_STARTS:
+    text = (
+        read_stdin(max_bytes=_MAX_FILE_BYTES) if file == "-" else read_file(file, "--each", max_bytes=_MAX_FILE_BYTES)
+    )
+    if (count := sum(1 for _ in _NON_BLANK_LINE.finditer(text))) > limits.MANY_STARTS:
         raise LimitExceededError(f"inputs in {file}", count, "MANY_STARTS", limits.MANY_STARTS)
     inputs = []
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):

@@ -2,7 +2,7 @@
 
 This module reads the data; `cli/show/` formats the text of `osp show`. The output depends on where it goes: a terminal
 gets tables and summaries, a pipe gets stable tab-separated columns, and ``--json`` gets the wire format. Other command
-modules import the shared options and `find`, `ended` and `all_requests` from here.
+modules import the shared options and `find_run_or_request`, `ended_filter` and `all_requests` from here.
 
 A value over 64 KiB is stored apart from its record. The record then has only a preview and a `LargeValue` reference,
 with which `Execution.read_value` reads the whole value.
@@ -21,7 +21,7 @@ import typer
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.tasks import cancel_all
-from osprotocol._terminal.display import log_text, own_title, progress_text
+from osprotocol._terminal.display import custom_title, log_text, progress_text
 from osprotocol._terminal.text import real_now
 from osprotocol._text.status import error_line, next_try_of, state_text
 from osprotocol._values.large import MAX_INLINE_BYTES
@@ -29,12 +29,12 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.live_text import LiveText
 from osprotocol.cli.output import (
     clean,
+    format_when,
     instant,
-    on_terminal,
+    is_stdout_terminal,
     say,
     short,
     to_json,
-    when,
     write,
     write_value,
 )
@@ -44,7 +44,7 @@ from osprotocol.cli.session import Session
 from osprotocol.cli.show.request import write_request
 from osprotocol.cli.show.run import ShownRun, write_run
 from osprotocol.cli.started_runs import read_started_runs
-from osprotocol.cli.values import moment
+from osprotocol.cli.values import parse_past_time
 from osprotocol.client import Client, filter_of
 from osprotocol.engine import Engine, Filter
 from osprotocol.errors import RequestNotFoundError, RunNotFoundError
@@ -57,7 +57,7 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 _POLL_INTERVAL_S = 0.2
-_EXCERPT_CHARACTERS = 48
+_MAX_EXCERPT_CHARACTERS = 48
 
 RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, whole or shortened.")]
 FailureId = Annotated[
@@ -97,8 +97,8 @@ async def list_runs(
     if since:
         # `chosen` is a dict of arguments for `filter_of`. `cli/registry.py` has filled it from --status, --workflow,
         # --label and --text.
-        chosen["started_after"] = moment(since, "--since")
-    chosen.update(ended(failure, ended_since), arguments=arguments)
+        chosen["started_after"] = parse_past_time(since, "--since")
+    chosen.update(ended_filter(failure, ended_since), arguments=arguments)
     async with session.connect() as client:
         if parent is not None:
             chosen["parent"] = (await client.get(parent)).id
@@ -121,7 +121,7 @@ async def list_runs(
 def _is_overview(session: Session, run_filter: Filter) -> bool:
     """Return whether a person at a terminal lists runs with no filter other than ``--since``."""
     is_unfiltered = replace(run_filter, started_after=None) == filter_of()
-    return is_unfiltered and on_terminal() and not session.json
+    return is_unfiltered and is_stdout_terminal() and not session.json
 
 
 def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: bool) -> None:
@@ -130,17 +130,21 @@ def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: boo
     A terminal gets the columns TITLE and ARGUMENTS only if some run has a value for them. A pipe always gets TITLE, and
     gets ARGUMENTS only for a search, because scripts rely on the number of columns.
     """
-    has_titles = not on_terminal() or any(map(own_title, runs))
-    has_excerpts = is_search or (on_terminal() and any(run.excerpt for run in runs))
+    has_titles = not is_stdout_terminal() or any(map(custom_title, runs))
+    has_excerpts = is_search or (is_stdout_terminal() and any(run.excerpt for run in runs))
 
     def row(run: RunSnapshot) -> tuple[object, ...]:
         progress = progress_text(run.progress).strip()
         if run.retrying is not None:
             error = short(error_line(run.retrying.error.type, run.retrying.error.message))
             progress = f"{progress} {error}; {next_try_of(run, real_now())}".strip()
-        cells = run.id, run.workflow, state_text(run), progress, when(run.created_at)
+        cells = run.id, run.workflow, state_text(run), progress, format_when(run.created_at)
         # Multiplying a list by a boolean keeps or drops the optional cell.
-        return (*cells, *[own_title(run)] * has_titles, *[short(run.excerpt or "", _EXCERPT_CHARACTERS)] * has_excerpts)
+        return (
+            *cells,
+            *[custom_title(run)] * has_titles,
+            *[short(run.excerpt or "", _MAX_EXCERPT_CHARACTERS)] * has_excerpts,
+        )
 
     columns = (
         "RUN",
@@ -154,9 +158,9 @@ def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: boo
     session.write_list(runs, columns, row, "no runs")
 
 
-def ended(failure: str | None, since: str | None) -> dict[str, Any]:
+def ended_filter(failure: str | None, since: str | None) -> dict[str, Any]:
     """Return the filter entries for the options --failure and --ended-since."""
-    entries = {"failure": failure, "ended_after": None if since is None else moment(since, "--ended-since")}
+    entries = {"failure": failure, "ended_after": None if since is None else parse_past_time(since, "--ended-since")}
     return {name: value for name, value in entries.items() if value is not None}
 
 
@@ -180,7 +184,7 @@ async def all_requests(client: Client, **filter: Any) -> list[Request]:
     return [request async for request in client.requests(**filter)]
 
 
-async def find(client: Client, id: str) -> tuple[Execution[Any], Request | None]:
+async def find_run_or_request(client: Client, id: str) -> tuple[Execution[Any], Request | None]:
     """Look up an id as a run, then as a request. Return the run, and the request if the id names one.
 
     Raises:
@@ -220,7 +224,7 @@ async def show(
     Of values over 64 KiB (with --json: over 1 MiB), only the beginning is shown; --value prints all of one.
     """
     async with session.connect() as client:
-        execution, request = await find(client, id)
+        execution, request = await find_run_or_request(client, id)
         if request is not None:
             await _show_request(session, execution, request, value)
             return
@@ -254,7 +258,7 @@ async def show(
         requests = execution.requests
         started_runs = await read_started_runs(engine, run, steps)
     shown = ShownRun(run, run_input, large_input, chapter_text, requests, steps, started_runs, result, large_result)
-    write_run(shown, is_brief=on_terminal() and not everything)
+    write_run(shown, is_brief=is_stdout_terminal() and not everything)
 
 
 async def _show_request(session: Session, execution: Execution[Any], request: Request, value_name: str | None) -> None:
@@ -403,7 +407,7 @@ async def _write_event(session: Session, engine: Engine, event: Event, *, with_r
     cells = [event.run_id] if with_run else []
     cells += [f"{event.cursor if with_run else event.number}", instant(event.at), event.type]
     cells += [event.key or "", event.name or "", event.status.value if event.status else "", data]
-    if on_terminal():
+    if is_stdout_terminal():
         write("  ".join(clean(cell) for cell in cells if cell))
     else:
         write("\t".join(clean(cell) for cell in cells))

@@ -21,13 +21,13 @@ from osprotocol.cli.commands.requests import By
 from osprotocol.cli.commands.run import find_target, input_from
 from osprotocol.cli.commands.runs import write_facts
 from osprotocol.cli.exits import CommandError
-from osprotocol.cli.output import clean, instant, say, short, to_json, when, write
+from osprotocol.cli.output import clean, format_when, instant, say, short, to_json, write
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflows
-from osprotocol.cli.values import duration, moment
+from osprotocol.cli.values import parse_duration, parse_past_time
 from osprotocol.client import Client
-from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError, _prices
+from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError, _consequences
 from osprotocol.protocol.http import RunIds
 from osprotocol.protocol.schedule import ScheduleInfo
 
@@ -46,7 +46,7 @@ Target = Annotated[
 ]
 
 
-async def _find(client: Client, name: str) -> Schedule:
+async def _find_schedule(client: Client, name: str) -> Schedule:
     """Return the schedule with that name.
 
     Raises:
@@ -96,7 +96,9 @@ async def schedule_add(
     The runs have the options of the workflow, such as retries.
     """
     workflow, schema = await find_target(session, target)
-    workflow = workflow.with_options(queue=queue, expires=None if expires is None else duration(expires, "--expires"))
+    workflow = workflow.with_options(
+        queue=queue, expires=None if expires is None else parse_duration(expires, "--expires")
+    )
     args, kwargs = await input_from(session, workflow, schema, words or [])
     async with session.connect(create=True) as client:
         run = client.create_run(workflow, *args, **kwargs)
@@ -121,7 +123,7 @@ async def schedule_list(session: Session) -> None:
 
 
 def _row(info: ScheduleInfo) -> tuple[object, ...]:
-    next_run = "paused" if info.paused_at else when(info.next_ticks[0] if info.next_ticks else None)
+    next_run = "paused" if info.paused_at else format_when(info.next_ticks[0] if info.next_ticks else None)
     if info.overdue_since is not None:
         next_run = "overdue"
     return info.name, info.workflow, info.rule_text, info.zone, next_run, info.last_run
@@ -142,7 +144,7 @@ def _next_run_text(info: ScheduleInfo) -> str:
 async def schedule_show(session: Session, name: Name) -> None:
     """Show a schedule: its rule, its next runs, and what it skipped or missed."""
     async with session.connect() as client:
-        info = (await _find(client, name)).info
+        info = (await _find_schedule(client, name)).info
         runs = (await client.runs(label={"schedule": name}, limit=5)).items
     if session.json:
         write(to_json(info))
@@ -167,38 +169,38 @@ async def schedule_show(session: Session, name: Name) -> None:
     if ticks:
         write("Next runs:")
     for tick in ticks:
-        write(f"  {tick.astimezone(zone_for_display(info.zone)):{_TIME_FORMAT}}  {when(tick)}")
+        write(f"  {tick.astimezone(zone_for_display(info.zone)):{_TIME_FORMAT}}  {format_when(tick)}")
     if runs:
         write("Last runs:")
     for run in runs:
-        write(f"  {run.id}  {run.status.value}  {when(run.created_at)}")
+        write(f"  {run.id}  {run.status.value}  {format_when(run.created_at)}")
 
 
 @command("pause", schedules)
 async def schedule_pause(session: Session, name: Name, by: By = None) -> None:
     """Pause a schedule. It starts no runs by itself until you resume it."""
-    await _change(session, name, "paused", by)
+    await _change_state(session, name, "paused", by)
 
 
 @command("resume", schedules)
 async def schedule_resume(session: Session, name: Name, by: By = None) -> None:
     """Resume a schedule. Runs that were due during the pause do not start later."""
-    await _change(session, name, "resumed", by)
+    await _change_state(session, name, "resumed", by)
 
 
 @command("delete", schedules)
 async def schedule_delete(session: Session, name: Name, by: By = None) -> None:
     """Delete a schedule. Its runs stay."""
-    await _change(session, name, "deleted", by)
+    await _change_state(session, name, "deleted", by)
 
 
-async def _change(session: Session, name: str, new_state: str, by: str | None) -> None:
+async def _change_state(session: Session, name: str, new_state: str, by: str | None) -> None:
     """Pause, resume or delete a schedule, and print the result.
 
     `new_state` is ``paused``, ``resumed`` or ``deleted``. It selects the action, and is also the word that is printed.
     """
     async with session.connect() as client:
-        schedule = await _find(client, name)
+        schedule = await _find_schedule(client, name)
         action_by_state: dict[str, Any] = {
             "paused": schedule.pause,
             "resumed": schedule.resume,
@@ -212,7 +214,7 @@ async def _change(session: Session, name: str, new_state: str, by: str | None) -
 
 
 @asynccontextmanager
-async def _schedule_with_code(
+async def _startable_schedule(
     session: Session, name: str, target: str | None, subcommand: str
 ) -> AsyncIterator[Schedule]:
     """Import the target, connect, and yield the schedule to a block that starts its runs.
@@ -228,7 +230,7 @@ async def _schedule_with_code(
         load_workflows([target])
     async with session.connect() as client:
         try:
-            yield await _find(client, name)
+            yield await _find_schedule(client, name)
         except UnknownWorkflowError as error:
             if session.is_remote:
                 # A target would not help, because the server is what lacks the workflow.
@@ -243,14 +245,14 @@ async def schedule_trigger(session: Session, name: Name, target: Target = None, 
 
     The schedule's overlap rule applies, and its times do not change. A worker executes the run.
     """
-    async with _schedule_with_code(session, name, target, f"trigger {name}") as schedule:
+    async with _startable_schedule(session, name, target, f"trigger {name}") as schedule:
         snapshot = (await schedule.trigger(by=by)).snapshot
     session.write(snapshot, snapshot.id)
     if snapshot.stuck and not session.json:
         say(clean(snapshot.stuck))
 
 
-@command("backfill", schedules, price=_prices.BACKFILL)
+@command("backfill", schedules, price=_consequences.BACKFILL)
 async def schedule_backfill(
     session: Session,
     name: Name,
@@ -265,10 +267,10 @@ async def schedule_backfill(
 
     Runs that already started do not start again, even if they were pruned. Times are in the time zone of the schedule.
     """
-    async with _schedule_with_code(session, name, target, f"backfill {name} ...") as schedule:
+    async with _startable_schedule(session, name, target, f"backfill {name} ...") as schedule:
         zone = zone_named(schedule.info.zone)
         # `moment` reads a duration as that long ago, so "0s" is now.
-        start_at, end_at = moment(start, "--from", zone), moment(end or "0s", "--to", zone)
+        start_at, end_at = parse_past_time(start, "--from", zone), parse_past_time(end or "0s", "--to", zone)
         run_ids = await schedule.backfill(start_at, end_at, by=by)
     if session.json:
         write(to_json(RunIds(run_ids=tuple(run_ids))))

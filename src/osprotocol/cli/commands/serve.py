@@ -30,20 +30,20 @@ from osprotocol.cli.commands.sso import (
     sso_settings,
 )
 from osprotocol.cli.commands.workers import DEFAULT_GRACE, Concurrency, Grace
-from osprotocol.cli.django_project import or_project
+from osprotocol.cli.django_project import targets_or_project
 from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.log_output import Format, LogFormat, show_warnings
-from osprotocol.cli.memory import share_memory
+from osprotocol.cli.log_output import LogFormat, LogFormatChoice, show_warnings
+from osprotocol.cli.memory import use_single_malloc_arena
 from osprotocol.cli.output import say, to_json, write
-from osprotocol.cli.queues import Queues, served_by
+from osprotocol.cli.queues import Queues, worker_scope
 from osprotocol.cli.registry import command
 from osprotocol.cli.reload import Reload, is_supervised, supervise
 from osprotocol.cli.retention import Keep, pruning, read_keep
 from osprotocol.cli.session import Session, embedded_engine_of, services_of
 from osprotocol.cli.target import load_selection
-from osprotocol.cli.values import duration
+from osprotocol.cli.values import parse_duration
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.http import ROLES
 
@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from osprotocol.client import Client
     from osprotocol.server.settings import ServerSettings
 
-_LINK_LIFETIME = timedelta(minutes=10)
+_SIGN_IN_LINK_LIFETIME = timedelta(minutes=10)
 
 Targets = Annotated[
     list[str] | None,
@@ -60,7 +60,9 @@ Targets = Annotated[
         metavar="[TARGET]...", help="The workflows to execute, as for 'osp worker'. Without one, osp only serves."
     ),
 ]
-OwnStreams = Annotated[int, typer.Option(min=1, help="Live streams of a user: one per reader, plus one per client.")]
+StreamsPerPerson = Annotated[
+    int, typer.Option(min=1, help="Live streams of a user: one per reader, plus one per client.")
+]
 Streams = Annotated[int | None, typer.Option(min=1, help="Live streams in all. Default: twice a user's, at least 200.")]
 
 
@@ -90,7 +92,7 @@ async def serve(
     allow_self_approval: Annotated[
         bool, typer.Option("--allow-self-approval", help="Let people approve runs that they started.")
     ] = False,
-    streams_per_person: OwnStreams = 12,
+    streams_per_person: StreamsPerPerson = 12,
     streams: Streams = None,
     sso: Sso = None,
     sso_client: SsoClient = None,
@@ -105,7 +107,7 @@ async def serve(
     grace: Grace = DEFAULT_GRACE,
     keep: Keep = None,
     reload: Reload = False,
-    log_format: LogFormat = Format.TEXT,
+    log_format: LogFormat = LogFormatChoice.TEXT,
     access_log: Annotated[bool, typer.Option("--access-log", help="Log each HTTP request.")] = False,
 ) -> int:
     """Serve the console and the HTTP API, and execute runs.
@@ -114,7 +116,7 @@ async def serve(
 
     Each option can also be set by a variable: --public-url by OSP_PUBLIC_URL. The command line takes precedence.
     """
-    check_embedded(on_postgres=session.is_shared)
+    check_embedded(on_postgres=session.is_postgres)
     from osprotocol.server.settings import ServerSettings
 
     settings = ServerSettings(
@@ -131,33 +133,33 @@ async def serve(
     )
     if session.is_remote:
         raise CommandError(
-            f"{session.shown!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
+            f"{session.redacted_address!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
         )
-    grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
-    targets = or_project(targets)
+    grace_s, retention = parse_duration(grace, "--grace").total_seconds(), read_keep(keep)
+    targets = targets_or_project(targets)
     # With --reload, this process only watches the source files. It runs the same command line in a child process, for
     # which `is_supervised` is true.
     if reload and not is_supervised():
         return supervise(targets)
     # Make all threads share one heap. This must happen before any thread starts.
-    share_memory()
+    use_single_malloc_arena()
     raise_descriptor_limit()  # This is needed even without a worker, because each connection takes a descriptor.
     # This imports the targets. The result has the names of the workflows to execute, or is None for all.
     selected = load_selection(targets)
-    served = served_by(targets, selected, queue)
+    served = worker_scope(targets, selected, queue)
     worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     path = session.database()
     if path is not None and not path.exists():
-        from osprotocol.server.start_checks import check_host_without_people
+        from osprotocol.server.start_checks import check_host_without_users
 
         # A host other than loopback requires a user, and a new database has none. Fail before creating a database that
         # nobody could use.
-        check_host_without_people(settings, path)
+        check_host_without_users(settings, path)
     _log_to_stderr(requests=access_log)
     with Interrupts(grace_s) as interrupts:
         async with session.connect(worker=bool(targets), create=True, queues=served.queues, **worker_options) as client:
             # Some workflows are in queues that this worker does not serve.
-            if served.left_out and not session.json:
+            if served.unserved_queues and not session.json:
                 say(served.notice)
             await _serve(
                 session, client, services_of(client), settings, served.workflows, interrupts, retention, log_format
@@ -173,7 +175,7 @@ async def _serve(
     workflow_names: list[str],
     interrupts: Interrupts,
     retention: timedelta | None,
-    log_format: Format,
+    log_format: LogFormatChoice,
 ) -> None:
     """Start the HTTP server, print its address, and wait for a stop signal.
 
@@ -193,12 +195,12 @@ async def _serve(
             )
         else:
             # `say` follows the log format, whereas `write` prints plain text on standard output.
-            announce = say if log_format == Format.JSON else write
+            announce = say if log_format == LogFormatChoice.JSON else write
             announce(
                 f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else "")
             )
             # The link is a secret, so it must not appear in a log, which is kept and shared.
-            if link is not None and log_format == Format.JSON:
+            if link is not None and log_format == LogFormatChoice.JSON:
                 name = system.quote(operating_system_user())
                 say(f"to sign in, get a link: osp user link {name} --address {address}")
             elif link is not None:
@@ -226,7 +228,7 @@ async def _sign_in_link(services: Services, address: str) -> str | None:
     if user is None or user.disabled:
         say(f"sign in with a password, or with a link from 'osp user link NAME --address {address}'")
         return None
-    expires_at = to_datetime(SystemClock().now()) + _LINK_LIFETIME
+    expires_at = to_datetime(SystemClock().now()) + _SIGN_IN_LINK_LIFETIME
     return f"{address}/sign-in?code={quote(await services.links.create_sign_in(user.name, expires_at, by=user_name))}"
 
 

@@ -18,7 +18,7 @@ from osprotocol.cli.sources import read_file
 if TYPE_CHECKING:
     from osprotocol.server.settings import ProviderSettings
 
-_SECRET_ENV = "OSP_SSO_SECRET"
+_SECRET_VARIABLE = "OSP_SSO_SECRET"
 
 Sso = Annotated[
     str | None,
@@ -88,14 +88,14 @@ def sso_settings(
         for role, equals_sign, group in (rule.partition("=") for rule in sso_role or ())
     )
     return {
-        "provider": _provider(sso, sso_client, sso_groups),
+        "provider": _provider_settings(sso, sso_client, sso_groups),
         "proxy": proxy,
         "group_roles": group_roles,
         "proxy_from": trusted_proxies,
     }
 
 
-def _provider(issuer: str | None, client_id: str | None, groups_claim: str) -> ProviderSettings | None:
+def _provider_settings(issuer: str | None, client_id: str | None, groups_claim: str) -> ProviderSettings | None:
     """Return the settings of the OpenID Connect provider, or None if none is configured."""
     from osprotocol.server.settings import ProviderSettings
 
@@ -108,11 +108,12 @@ def _provider(issuer: str | None, client_id: str | None, groups_claim: str) -> P
 
 def _read_secret() -> str:
     """Return the client secret from ``OSP_SSO_SECRET``, or else from the file that ``OSP_SSO_SECRET_FILE`` names."""
-    secret, file = os.environ.get(_SECRET_ENV), os.environ.get(f"{_SECRET_ENV}_FILE")
+    secret, file = os.environ.get(_SECRET_VARIABLE), os.environ.get(f"{_SECRET_VARIABLE}_FILE")
     if not secret and file:
-        secret = read_file(file, f"{_SECRET_ENV}_FILE")
+        secret = read_file(file, f"{_SECRET_VARIABLE}_FILE")
     if not secret or not secret.strip():
         raise CommandError(
-            f"--sso needs the client secret of the provider; set {_SECRET_ENV}, or {_SECRET_ENV}_FILE to a file"
+            f"--sso needs the client secret of the provider; set {_SECRET_VARIABLE}, "
+            f"or {_SECRET_VARIABLE}_FILE to a file"
         )
     return secret.strip()

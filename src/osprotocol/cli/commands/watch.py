@@ -15,7 +15,7 @@ from osprotocol._foundation import limits
 from osprotocol._terminal.display import count_text, progress_text
 from osprotocol._text.status import state_text
 from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.output import clean, on_terminal, to_json, when, write
+from osprotocol.cli.output import clean, format_when, is_stdout_terminal, to_json, write
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.client import Client
@@ -41,13 +41,13 @@ async def watch(session: Session, chosen: RunFilter) -> None:
             # `chosen` is a dict of arguments for `client.runs`. Take the statuses out, by default all of them, because
             # `_fetch_runs` queries unfinished and ended runs separately.
             wanted_statuses = {RunStatus(status) for status in chosen.pop("status", RunStatus)}
-            view = _TableView() if on_terminal() and not session.json else _LineView(session.json)
+            view = _TableView() if is_stdout_terminal() and not session.json else _LineView(session.json)
             try:
                 while interrupts.received is None:
                     view.show(await _fetch_runs(client, chosen, wanted_statuses))
                     # Sleep until the next refresh, but wake up at once on a signal.
                     with suppress(TimeoutError):
-                        await asyncio.wait_for(interrupts.came.wait(), _REFRESH_INTERVAL_S)
+                        await asyncio.wait_for(interrupts.signal_received.wait(), _REFRESH_INTERVAL_S)
             finally:
                 view.close()
 
@@ -131,7 +131,7 @@ def _table(runs: list[RunSnapshot], hidden_count: int) -> Table:
         )
         message = clean(run.progress.message or "")[:60]
         cells = [Text(clean(cell)) for cell in (run.id, run.workflow, state_text(run))]
-        table.add_row(*cells, bar, Text(count_text(run.progress)), Text(message), Text(when(run.created_at)))
+        table.add_row(*cells, bar, Text(count_text(run.progress)), Text(message), Text(format_when(run.created_at)))
     if not runs:
         table.add_row(Text("no runs yet"))
     if hidden_count > 0:

@@ -14,14 +14,14 @@ import typer
 from osprotocol._foundation.clock import SystemClock, from_datetime, to_iso
 from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.exits import ExitCode
-from osprotocol.cli.output import clean, say, when
+from osprotocol.cli.output import clean, format_when, say
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
-from osprotocol.cli.values import moment
+from osprotocol.cli.values import parse_past_time
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.webhook import NewWebhook, WebhookInfo, WebhookTest
 
-_API = "/api/v1/webhooks"
+_API_PATH = "/api/v1/webhooks"
 """What the error suggests instead if ``--db`` is the URL of a server."""
 
 webhooks = group("webhook", "Manage webhooks, which tell other systems what happens to runs.")
@@ -51,7 +51,7 @@ async def webhook_add(
 
     If there is a webhook of that name, its URL and events change, and it keeps its secret.
     """
-    async with session.services(create=True, alternative=_API) as services:
+    async with session.services(create=True, alternative=_API_PATH) as services:
         # With `private=None`, an existing webhook keeps that setting as long as its URL stays the same.
         secret = await services.webhooks.set(
             name, url, event or (), private=private or None, by=operating_system_user()
@@ -75,14 +75,14 @@ def _write_with_secret(session: Session, info: WebhookInfo, secret: str | None) 
 @command("list", webhooks)
 async def webhook_list(session: Session) -> None:
     """List webhooks, with their undelivered messages."""
-    async with session.services(alternative=_API) as services:
+    async with session.services(alternative=_API_PATH) as services:
         webhook_infos = await services.webhooks.all()
     titles = ("WEBHOOK", "URL", "EVENTS", "STATE", "WAITING", "SINCE")
     session.write_list(webhook_infos, titles, _row, "no webhooks; 'osp webhook add' adds one")
 
 
 def _row(info: WebhookInfo) -> tuple[object, ...]:
-    return info.name, info.url, ", ".join(info.events), state_of(info), info.waiting, when(info.oldest_at)
+    return info.name, info.url, ", ".join(info.events), state_of(info), info.waiting, format_when(info.oldest_at)
 
 
 def state_of(info: WebhookInfo) -> str:
@@ -103,7 +103,7 @@ async def webhook_test(session: Session, name: Name, outgoing_proxy: ProxyUrl = 
     from osprotocol.server.outbound.webhooks import WebhookSender
 
     async with (
-        session.services(alternative=_API) as services,
+        session.services(alternative=_API_PATH) as services,
         WebhookSender(SystemClock(), proxy=proxy_of(outgoing_proxy)) as sender,
     ):
         response = await sender.test(await services.webhooks.find(name))
@@ -115,7 +115,7 @@ async def webhook_test(session: Session, name: Name, outgoing_proxy: ProxyUrl = 
 @command("rotate", webhooks)
 async def webhook_rotate(session: Session, name: Name) -> None:
     """Print a new secret. For 24 hours, messages are also signed with the old one."""
-    async with session.services(alternative=_API) as services:
+    async with session.services(alternative=_API_PATH) as services:
         secret = await services.webhooks.rotate_secret(name, by=operating_system_user())
         info = await services.webhooks.info(name)
     _write_with_secret(session, info, secret)
@@ -130,8 +130,8 @@ async def webhook_replay(
     ],
 ) -> None:
     """Send all messages since a time again, including those that were given up."""
-    start = moment(since, "--since")
-    async with session.services(alternative=_API) as services:
+    start = parse_past_time(since, "--since")
+    async with session.services(alternative=_API_PATH) as services:
         await services.webhooks.replay(name, start, by=operating_system_user())
         info = await services.webhooks.info(name)
     session.write(info, f"{name} gets the events since {to_iso(from_datetime(start))} again")
@@ -140,7 +140,7 @@ async def webhook_replay(
 @command("off", webhooks)
 async def webhook_off(session: Session, name: Name) -> None:
     """Switch a webhook off. Events are kept until it is on again."""
-    async with session.services(alternative=_API) as services:
+    async with session.services(alternative=_API_PATH) as services:
         await services.webhooks.switch_off(name, by=operating_system_user())
         info = await services.webhooks.info(name)
     session.write(info, f"{name} is off")
@@ -153,7 +153,7 @@ async def webhook_on(
     skip: Annotated[bool, typer.Option("--skip", help="Drop the undelivered messages.")] = False,
 ) -> None:
     """Switch a webhook on, and send all undelivered messages."""
-    async with session.services(alternative=_API) as services:
+    async with session.services(alternative=_API_PATH) as services:
         await services.webhooks.switch_on(name, skip=skip, by=operating_system_user())
         info = await services.webhooks.info(name)
     session.write(info, f"{name} is on")
@@ -162,7 +162,7 @@ async def webhook_on(
 @command("remove", webhooks)
 async def webhook_remove(session: Session, name: Name) -> None:
     """Remove a webhook and its undelivered messages."""
-    async with session.services(alternative=_API) as services:
+    async with session.services(alternative=_API_PATH) as services:
         await services.webhooks.delete(name, by=operating_system_user())
     if session.json:
         session.write({"name": name}, "")

@@ -20,20 +20,20 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.platform import check_embedded, check_posix
 from osprotocol.cli.celery import CELERY_GRACE, CeleryApp, attach_bridge, start_bridge
-from osprotocol.cli.django_project import has_app, or_project
+from osprotocol.cli.django_project import has_app, targets_or_project
 from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.log_output import Format, LogFormat, show_warnings
-from osprotocol.cli.memory import share_memory
-from osprotocol.cli.output import clean, say, short, to_json, when, write
-from osprotocol.cli.queues import Queues, Served, served_by
+from osprotocol.cli.log_output import LogFormat, LogFormatChoice, show_warnings
+from osprotocol.cli.memory import use_single_malloc_arena
+from osprotocol.cli.output import clean, format_when, say, short, to_json, write
+from osprotocol.cli.queues import Queues, WorkerScope, worker_scope
 from osprotocol.cli.registry import command
 from osprotocol.cli.reload import Reload, is_supervised, supervise
 from osprotocol.cli.retention import Keep, pruning, read_keep
 from osprotocol.cli.session import Session, embedded_engine_of
 from osprotocol.cli.target import load_selection, load_workflows
-from osprotocol.cli.values import duration
+from osprotocol.cli.values import parse_duration
 from osprotocol.errors import NotSupportedError
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.workflow import known_queues
@@ -46,11 +46,11 @@ Targets = Annotated[
     typer.Argument(metavar="[TARGET]...", help="module, file.py, module:workflow or file.py:workflow."),
 ]
 
-_CONCURRENCY = "Number of runs to execute at the same time. Waiting runs do not count."
-Concurrency = Annotated[int, typer.Option("--concurrency", "-c", min=1, help=_CONCURRENCY)]
+_CONCURRENCY_HELP = "Number of runs to execute at the same time. Waiting runs do not count."
+Concurrency = Annotated[int, typer.Option("--concurrency", "-c", min=1, help=_CONCURRENCY_HELP)]
 
-_GRACE = "Time that running steps have to finish when osp stops."
-Grace = Annotated[str, typer.Option("--grace", metavar="DURATION", help=_GRACE)]
+_GRACE_HELP = "Time that running steps have to finish when osp stops."
+Grace = Annotated[str, typer.Option("--grace", metavar="DURATION", help=_GRACE_HELP)]
 DEFAULT_GRACE = f"{limits.SHUTDOWN_GRACE_MS // 1_000}s"
 
 
@@ -63,12 +63,14 @@ async def worker(
     concurrency: Annotated[
         int | None,
         typer.Option(
-            "--concurrency", "-c", min=1, help=f"{_CONCURRENCY} Default: 100. With --celery: the pool's size."
+            "--concurrency", "-c", min=1, help=f"{_CONCURRENCY_HELP} Default: 100. With --celery: the pool's size."
         ),
     ] = None,
     grace: Annotated[
         str | None,
-        typer.Option("--grace", metavar="DURATION", help=f"{_GRACE} Default: {DEFAULT_GRACE}; with --celery, a year."),
+        typer.Option(
+            "--grace", metavar="DURATION", help=f"{_GRACE_HELP} Default: {DEFAULT_GRACE}; with --celery, a year."
+        ),
     ] = None,
     recycle: Annotated[
         int | None,
@@ -82,7 +84,7 @@ async def worker(
         typer.Option("--health", metavar="HOST:PORT", help="Answer the probes /healthz and /readyz at this address."),
     ] = None,
     reload: Reload = False,
-    log_format: LogFormat = Format.TEXT,
+    log_format: LogFormat = LogFormatChoice.TEXT,
 ) -> int:
     """Start a worker, which executes runs.
 
@@ -94,18 +96,18 @@ async def worker(
     Each option can also be set by a variable: --grace by OSP_GRACE. The command line takes precedence.
     """
     _check_supported(session, celery)
-    targets = or_project(targets)
+    targets = targets_or_project(targets)
     if not (targets or celery):
-        raise _no_targets()
+        raise _no_targets_error()
     if grace is None:
         grace = CELERY_GRACE if celery else DEFAULT_GRACE
-    grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
+    grace_s, retention = parse_duration(grace, "--grace").total_seconds(), read_keep(keep)
     # With --reload, this process only watches the source files. It runs the same command line in a child process, for
     # which `is_supervised` is true.
     if reload and not is_supervised():
         return supervise(targets)
     # Make all threads share one heap. This must happen before any thread starts.
-    share_memory()
+    use_single_malloc_arena()
     # Start answering health probes first, because importing the targets can take a long time.
     with _health_server(health) as health_server:
         connect_options: dict[str, Any] = {"concurrency": concurrency or 100, "grace": grace_s, "recycle": recycle}
@@ -120,7 +122,7 @@ async def worker(
         else:
             # This imports the targets. The result has the names of the workflows to execute, or is None for all.
             connect_options["selected"] = load_selection(targets)
-            bridge, served = None, served_by(targets, connect_options["selected"], queue)
+            bridge, served = None, worker_scope(targets, connect_options["selected"], queue)
             _check_served(served, recycle)
         if process_exit.is_ours:
             # Hide the imported modules from the garbage collector, which would otherwise scan them all about every
@@ -142,7 +144,7 @@ async def worker(
                 await interrupts.wait_for_stop(quiet=session.json)
                 if bridge is not None and interrupts.received is not None:
                     # Notify Celery's process of the signal that stops the worker.
-                    bridge.celery.tell("announce_stop", interrupts.received.name)
+                    bridge.celery.send("announce_stop", interrupts.received.name)
     return ExitCode.SUCCESS
 
 
@@ -150,19 +152,19 @@ def _check_supported(session: Session, celery: str | None) -> None:
     """Raise an error if the URL is a server's, or this platform cannot run a worker or the Celery bridge."""
     if session.is_remote:
         raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
-    check_embedded(on_postgres=session.is_shared)
+    check_embedded(on_postgres=session.is_postgres)
     if celery:
         check_posix("the Celery bridge")
 
 
-def _no_targets() -> CommandError:
+def _no_targets_error() -> CommandError:
     """Return the error for a worker without targets, with different advice in a Django project."""
     if has_app():
         return CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")
     return CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
 
 
-def _check_served(served: Served, recycle: int | None) -> None:
+def _check_served(served: WorkerScope, recycle: int | None) -> None:
     """Reject a worker that would execute nothing, turn on log output, and warn if ``--recycle`` has no effect."""
     if not served.workflows:
         queues = ",".join(sorted(known_queues()))
@@ -183,7 +185,7 @@ def _health_server(address: str | None) -> AbstractContextManager[HealthServer |
     return HealthServer(*read_address(address))
 
 
-def _announce(session: Session, served: Served, health_url: str | None, celery_app: str | None) -> None:
+def _announce(session: Session, served: WorkerScope, health_url: str | None, celery_app: str | None) -> None:
     """Print what the worker executes, its database, and where it answers health probes."""
     if session.json:
         fields = {"workflows": served.workflows, "database": session.location}
@@ -193,7 +195,7 @@ def _announce(session: Session, served: Served, health_url: str | None, celery_a
     if celery_app:
         names = f"{celery_app} in the queues {', '.join(served.queues or ())}"
     say(f"executing runs of {names}; database {session.location}; press Ctrl-C to stop")
-    if served.left_out:
+    if served.unserved_queues:
         say(served.notice)
     if health_url is not None:
         say(f"answering probes at {health_url}/healthz and /readyz")
@@ -212,7 +214,7 @@ async def workers(session: Session) -> None:
             info.name,
             info.status,
             info.runs,
-            when(info.seen_at),
+            format_when(info.seen_at),
             ", ".join(info.workflows),
             ", ".join(info.queues),
         ),
@@ -260,7 +262,7 @@ async def workflows(
     targets: Targets = None,
 ) -> None:
     """List the workflows of modules, files or a server."""
-    targets = targets if session.is_remote else or_project(targets)
+    targets = targets if session.is_remote else targets_or_project(targets)
     if targets:
         infos = [workflow.info for workflow in load_workflows(targets)]
     elif session.is_remote:

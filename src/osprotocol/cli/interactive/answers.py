@@ -25,12 +25,12 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.forms import warn_of_refusal
 from osprotocol.cli.output import short, to_json
 from osprotocol.cli.sources import is_json_file, read_file
-from osprotocol.cli.values import value_for
+from osprotocol.cli.values import parse_value
 from osprotocol.errors import InvalidValueError, OSProtocolError
 from osprotocol.protocol.request import Request
 
-_KEYS = frozenset(("prompt", "approve", "answer", "reason", "by"))
-_VOTES = {
+_DETAILED_ANSWER_KEYS = frozenset(("prompt", "approve", "answer", "reason", "by"))
+_VOTE_BY_WORD = {
     **dict.fromkeys(("approve", "approved", "yes", "y", "true"), True),
     **dict.fromkeys(("reject", "rejected", "no", "n", "false"), False),
 }
@@ -115,14 +115,14 @@ async def _respond(request: Request, answer: _Answer) -> Request:
     """Submit an answer as a vote or as a value, and return the updated request."""
     # An interrupt is an input request that also accepts approve and reject, as True and False.
     if request.kind == "approval" or (answer.is_vote and is_interrupt(request)):
-        vote = _VOTES.get(answer.value.lower()) if isinstance(answer.value, str) else answer.value
+        vote = _VOTE_BY_WORD.get(answer.value.lower()) if isinstance(answer.value, str) else answer.value
         if not isinstance(vote, bool):
             raise CommandError(f"the answer to approval {short(request.prompt)!r} must be approve or reject, not "
                                f"{short(to_json(answer.value))}", "answers")  # fmt: skip
         return await (request.approve if vote else request.reject)(answer.reason, by=answer.by)
     value = answer.value
     if isinstance(value, str):
-        value = value_for(value, request.schema_ or {}, "answer")
+        value = parse_value(value, request.schema_ or {}, "answer")
     answered = await request.respond(value, by=answer.by)
     warn_of_refusal(answered)
     return answered
@@ -178,8 +178,12 @@ def _parse_line(line: str) -> Any:
 
 
 def _is_detailed(value: Any) -> bool:
-    """Return whether a value is an object with either ``approve`` or ``answer``, and with no keys outside `_KEYS`."""
-    return isinstance(value, dict) and _KEYS.issuperset(value) and ("approve" in value) != ("answer" in value)
+    """Return whether a value is an object with ``approve`` or else ``answer``, and only `_DETAILED_ANSWER_KEYS`."""
+    return (
+        isinstance(value, dict)
+        and _DETAILED_ANSWER_KEYS.issuperset(value)
+        and ("approve" in value) != ("answer" in value)
+    )
 
 
 def _parse_answer(value: Any) -> _Answer:

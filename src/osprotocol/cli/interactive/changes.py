@@ -17,11 +17,11 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say, short, to_json
 from osprotocol.cli.sources import text_of
-from osprotocol.cli.values import typed_value, value_for
+from osprotocol.cli.values import parse_prompted_value, parse_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
-_PAIR = re.compile(r"[A-Za-z_][\w.-]*=.*", re.DOTALL)
+_FIELD_ASSIGNMENT = re.compile(r"[A-Za-z_][\w.-]*=.*", re.DOTALL)
 
 
 def changed_payload(arguments: Sequence[str], request: Request, seen: str | None) -> Any:
@@ -38,10 +38,10 @@ def changed_payload(arguments: Sequence[str], request: Request, seen: str | None
             that the user saw.
     """
     schema = request.schema_ or {}
-    if not isinstance(request.payload, dict) or not all(map(_PAIR.fullmatch, arguments)):
+    if not isinstance(request.payload, dict) or not all(map(_FIELD_ASSIGNMENT.fullmatch, arguments)):
         if len(arguments) > 1:
             raise CommandError("--value: use FIELD=VALUE for several fields, or one value for all of it")
-        return value_for(text_of(arguments[0]), schema, "--value")
+        return parse_value(text_of(arguments[0]), schema, "--value")
     # Another approver has edited the payload, so the user might approve fields that they have never seen.
     if request.original is not None and seen is None:
         raise CommandError(
@@ -66,7 +66,7 @@ def _with_field(value: dict[str, Any], path: list[str], text: str, schema: Any, 
     if rest:
         inner = value.get(name)
         return {**value, name: _with_field(inner if isinstance(inner, dict) else {}, rest, text, field_schema, root)}
-    return {**value, name: value_for(text, field_schema, f"--value, {name}", root)}
+    return {**value, name: parse_value(text, field_schema, f"--value, {name}", root)}
 
 
 def _paths(value: dict[str, Any]) -> Iterator[str]:
@@ -96,7 +96,7 @@ async def ask_changes(terminal: Terminal, value: Any, schema: Any, root: Any = N
         return changed
     while text := await terminal.ask(f"  {clean(name)} [{clean(short(to_json(value)))}]: "):
         try:
-            return typed_value(text, schema, name, root)
+            return parse_prompted_value(text, schema, name, root)
         except (AmbiguousError, InvalidValueError) as error:
             say(f"  {clean(error)}")
     return value

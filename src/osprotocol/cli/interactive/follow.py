@@ -1,7 +1,7 @@
 """Follows a run in the terminal until it ends: shows its progress, answers its requests and handles Ctrl-C.
 
-`Foreground` in `foreground.py` creates a `Follower`, and calls `to_end` and then `wait_for_child_rollbacks`. Unless the
-session is connected to a server, this process is also a worker and normally executes the run.
+`Foreground` in `foreground.py` creates a `Follower`, and calls `follow_to_end` and then `wait_for_child_rollbacks`.
+Unless the session is connected to a server, this process is also a worker and normally executes the run.
 
 To *leave* a run means to exit while it is unfinished, so that a worker or a later command can continue it. The first
 Ctrl-C asks the user whether to cancel the run or leave it, and this process starts no step while that question is open.
@@ -39,7 +39,7 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 _REFRESH_INTERVAL_S = 0.2
-_LOOKUP_S = 2.0
+_WORKER_LOOKUP_TIMEOUT_S = 2.0
 """How long the question after Ctrl-C may wait for the list of workers."""
 
 
@@ -89,13 +89,13 @@ class Follower:
     prompt."""
     _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
     """Set to make `_refresh_loop` refresh without waiting for its interval."""
-    _running: RunningSteps = field(default_factory=RunningSteps, init=False)
+    _running_steps: RunningSteps = field(default_factory=RunningSteps, init=False)
     _paused_since: datetime | None = field(default=None, init=False)
     """When the last reported pause began, so that each pause is reported once."""
     _unanswered_ids: set[str] = field(default_factory=set, init=False)
     """The ids of the requests and awaited messages that this command has reported and will not answer."""
 
-    async def to_end(self) -> RunStatus:
+    async def follow_to_end(self) -> RunStatus:
         """Follow the run until it ends, and return its final status.
 
         Raises:
@@ -108,7 +108,7 @@ class Follower:
         forced_stop = asyncio.create_task(self.interrupts.must_stop.wait())
         listening = asyncio.create_task(self._listen())
         showing = asyncio.create_task(self._refresh_loop())
-        first_signal = asyncio.create_task(self.interrupts.came.wait())
+        first_signal = asyncio.create_task(self.interrupts.signal_received.wait())
         attending = asyncio.create_task(self.execution.attend(self._handle_request))
         try:
             await asyncio.wait((attending, showing, first_signal), return_when=asyncio.FIRST_COMPLETED)
@@ -139,7 +139,7 @@ class Follower:
         engine: Any = engine_of(self.client)
         interrupts = self.interrupts
         # A Ctrl-C that has already been handled must not end this wait.
-        signal = interrupts.must_stop if interrupts.came.is_set() else interrupts.came
+        signal = interrupts.must_stop if interrupts.signal_received.is_set() else interrupts.signal_received
         self._hold_steps(False)  # the run may have ended during the question after a Ctrl-C
         interrupted = asyncio.create_task(signal.wait())
         waiting = asyncio.create_task(wait_for_child_rollbacks(engine, self.execution.id))
@@ -158,7 +158,7 @@ class Follower:
         """Trigger a refresh of the display on each event of the run."""
         with suppress(OSProtocolError):
             async for event in self.execution.events(after=self.execution.snapshot.event):
-                self._running.apply(event)
+                self._running_steps.apply(event)
                 if self.interrupts.is_asking and event.type == "run.cancelling":
                     self._hold_steps(False)  # Someone else cancelled the run, and its cleanup may start child runs.
                 self._wakeup.set()
@@ -193,9 +193,9 @@ class Follower:
                 for line in lines:
                     self.display.log(line)
                 self.log_number = lines[-1].number
-            self.display.show(self.execution.snapshot, self._running.steps)
+            self.display.show(self.execution.snapshot, self._running_steps.steps)
         # A second Ctrl-C exits from the signal handler, so its message must be ready in advance.
-        self.interrupts.last_words = f"; run {self.execution.id} {self._continue_hint}"
+        self.interrupts.exit_message_suffix = f"; run {self.execution.id} {self._continue_hint}"
 
     async def _print_awaited_messages(self, run: RunSnapshot) -> None:
         """Print each message that the run has begun to wait for, with the command that sends it."""
@@ -330,7 +330,7 @@ class Follower:
         if self.session.is_remote:
             return "The run continues on the server until you answer."
         with suppress(OSProtocolError, TimeoutError):  # the question must not depend on the database
-            async with asyncio.timeout(_LOOKUP_S):
+            async with asyncio.timeout(_WORKER_LOOKUP_TIMEOUT_S):
                 live_workers = [worker for worker in await self.client.workers() if worker.status == "alive"]
             if len(live_workers) == 1:
                 return "No new step starts until you answer."

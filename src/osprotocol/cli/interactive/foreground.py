@@ -18,8 +18,8 @@ from functools import partial
 from typing import Any
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
-from osprotocol._terminal.display import Bar, Display, Lines, can_show_bar
-from osprotocol._terminal.hints import Hints, had_ended
+from osprotocol._terminal.display import BarDisplay, Display, LineDisplay, can_show_bar
+from osprotocol._terminal.hints import Hints, had_already_ended
 from osprotocol._terminal.repeated_sagas import saga_clause
 from osprotocol._terminal.text import real_now
 from osprotocol._text.status import is_pause
@@ -43,7 +43,7 @@ _EXIT_CODE_BY_STATUS = {
     RunStatus.CANCELLED: ExitCode.CANCELLED,
 }
 
-Begin = Callable[[Client], Awaitable[Execution[Any]]]
+BeginRun = Callable[[Client], Awaitable[Execution[Any]]]
 """A function that starts, retries or finds the run to follow."""
 
 
@@ -58,8 +58,8 @@ class Foreground:
         wait: whether to keep following while the run waits for an answer from elsewhere.
         quiet: whether to hide progress, log lines and hints.
         is_repeatable: whether the same command line finds this run again, instead of starting another.
-        old_log_by_run: by the id of an interrupted run, its `last_log_number` before this command. The lines up to that
-            number are not shown again.
+        shown_log_number_by_run: by the id of an interrupted run, its `last_log_number` before this command. The lines
+            up to that number are not shown again.
     """
 
     session: Session
@@ -70,16 +70,16 @@ class Foreground:
     wait: bool = True
     quiet: bool = False
     is_repeatable: bool = False
-    old_log_by_run: Mapping[str, int] = field(default_factory=dict)
+    shown_log_number_by_run: Mapping[str, int] = field(default_factory=dict)
 
-    async def follow(self, begin: Begin, *, replaces: str | None = None) -> int:
+    async def follow(self, begin: BeginRun, *, replaces: str | None = None) -> int:
         """Begin a run, follow it, print its result, and return the exit code.
 
         Args:
             begin: starts, retries or finds the run.
             replaces: the id of a run that is being cancelled. Its cleanup ends before the new run begins.
         """
-        display = self._display()
+        display = self._make_display()
         queues = self.queues if self._is_worker else None
         connecting = self.session.connect(worker=self._is_worker, create=True, purpose="one-off", queues=queues)
         with (
@@ -89,7 +89,7 @@ class Foreground:
             ExitStack() as final_messages,
         ):
             async with connecting as client:
-                make_follower = partial(self._follower, client, interrupts, display, background_log)
+                make_follower = partial(self._make_follower, client, interrupts, display, background_log)
                 if replaces is not None:
                     follower = make_follower(await client.get(replaces, self.workflow), ReplacedFollower)
                     if (code := await self._await_cancellation(follower)) is not None:
@@ -97,7 +97,7 @@ class Foreground:
                 began_at = real_now()
                 follower = make_follower(await begin(client))
                 # An idempotency key can lead to an old run instead of starting a new run.
-                if had_ended(follower.execution.snapshot, began_at):
+                if had_already_ended(follower.execution.snapshot, began_at):
                     return await self._repeat_outcome(follower)
                 await self._report_obstacles(client, follower.execution)
                 return await self._follow_to_end(follower, final_messages)
@@ -110,12 +110,12 @@ class Foreground:
     def _is_silent(self) -> bool:
         return self.quiet or self.session.json
 
-    def _display(self) -> Display:
+    def _make_display(self) -> Display:
         if self._is_silent:
             return Display()
-        return Bar() if self.session.interactive and can_show_bar() else Lines()
+        return BarDisplay() if self.session.interactive and can_show_bar() else LineDisplay()
 
-    def _follower(
+    def _make_follower(
         self,
         client: Client,
         interrupts: Interrupts,
@@ -138,17 +138,17 @@ class Foreground:
             self.answers,
             self.wait,
             is_repeatable=self.is_repeatable and not self._is_silent,
-            log_number=self.old_log_by_run.get(execution.id, 0),
+            log_number=self.shown_log_number_by_run.get(execution.id, 0),
         )
 
     async def _await_cancellation(self, follower: Follower) -> int | None:
         """Follow the replaced run to its end. Return None if the new run may begin, and otherwise the exit code."""
         try:
-            status = await follower.to_end()
+            status = await follower.follow_to_end()
         except DetachedError as detached:
             return detached.exit_code
         await follower.wait_for_child_rollbacks()
-        if follower.interrupts.came.is_set():
+        if follower.interrupts.signal_received.is_set():
             return follower.interrupts.exit_code
         if status is RunStatus.CANCELLED:
             return None
@@ -171,7 +171,7 @@ class Foreground:
         """
         execution = follower.execution
         try:
-            status = await follower.to_end()
+            status = await follower.follow_to_end()
         except DetachedError as detached:
             if self.session.json:
                 write(to_json(execution.snapshot))

@@ -1,7 +1,7 @@
 """Prompts in the terminal for the answer to a request, and for any value that must match a JSON Schema.
 
-`ask_request` shows a request and submits the user's answer. `ask_value` and `ask_missing` build a value from prompts. A
-`root` argument is the outermost schema, in which ``$ref`` is resolved.
+`ask_request` shows a request and submits the user's answer. `ask_value` and `ask_missing_fields` build a value from
+prompts. A `root` argument is the outermost schema, in which ``$ref`` is resolved.
 
 An *interrupt* is an input request that also accepts approve and reject, which the workflow receives as True and False.
 An *untyped* interrupt has no schema and accepts any value. That makes a *refusal*, a text such as "no", a trap: it is
@@ -19,15 +19,15 @@ from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.numbers import AmbiguousError
-from osprotocol._text.refusals import TEXT_IS_TRUE, is_refusal
+from osprotocol._text.refusals import TEXT_IS_TRUE, sounds_like_no
 from osprotocol._text.status import approvals_of, expiry_verdict, missing_voters, note_of, starters_text, tally
 from osprotocol._values.attachments import attachments_in, with_documents_described
 from osprotocol._values.schemas.reader import Schema, plain_schema
 from osprotocol.cli.interactive.changes import ask_changes
 from osprotocol.cli.interactive.terminal import Terminal
-from osprotocol.cli.output import Exact, clean, pretty, say, short, when
+from osprotocol.cli.output import Exact, clean, format_when, pretty, say, short
 from osprotocol.cli.record_tables import has_records, lines_with_tables, width_of
-from osprotocol.cli.values import typed_value
+from osprotocol.cli.values import parse_prompted_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
@@ -57,7 +57,7 @@ async def ask_value(
     plain = plain_schema(schema, root)
     if plain.get("type") == "object" and plain.get("properties"):
         say(f"{clean(prompt)}")
-        return await ask_missing(terminal, {}, plain, root)
+        return await ask_missing_fields(terminal, {}, plain, root)
     json_type, hint = plain.get("type"), _hint(plain, plain.get("type"))
     question = f"{clean(prompt, lines=True)}{f' ({clean(hint)})' if hint else ''}: "
     # The validator gets no root schema, so copy the definitions that ``$ref`` may point to.
@@ -71,7 +71,7 @@ async def ask_value(
         if text.strip().lower() in words:
             return words[text.strip().lower()]
         try:
-            value = typed_value(text, schema, prompt, root)
+            value = parse_prompted_value(text, schema, prompt, root)
         except AmbiguousError as error:
             say(f"  {clean(error)}")
             continue
@@ -85,14 +85,16 @@ async def ask_value(
     raise InputEndedError
 
 
-async def ask_missing(terminal: Terminal, value: dict[str, Any], schema: Schema, root: Any) -> dict[str, Any]:
+async def ask_missing_fields(terminal: Terminal, value: dict[str, Any], schema: Schema, root: Any) -> dict[str, Any]:
     """Return the object with its missing required fields, also in nested objects, filled in by prompting for each."""
     filled, fields = dict(value), schema.get("properties", {})
     for name in schema.get("required", ()):
         if name not in filled:
             filled[name] = await ask_value(terminal, name, fields.get(name, {}), root)
         elif isinstance(filled[name], dict):
-            filled[name] = await ask_missing(terminal, filled[name], plain_schema(fields.get(name, {}), root), root)
+            filled[name] = await ask_missing_fields(
+                terminal, filled[name], plain_schema(fields.get(name, {}), root), root
+            )
     return filled
 
 
@@ -114,7 +116,7 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
         InputEndedError: the input ended.
         OSProtocolError: the answer was rejected.
     """
-    say(f"\n{clean(request.workflow)} asks for {_article(request.kind)}: {clean(request.prompt, lines=True)}")
+    say(f"\n{clean(request.workflow)} asks for {_kind_with_article(request.kind)}: {clean(request.prompt, lines=True)}")
     if request.started_by:
         say(clean(starters_text(request.started_by, "  Started by ")))
     if request.message:
@@ -148,10 +150,10 @@ async def ask_answer(terminal: Terminal, request: Request) -> Any:
         return await ask_value(terminal, "Answer", request.schema_ or {})
     say("  Type True to approve, False to reject, or another answer as text or JSON.")
     value = await ask_value(terminal, "Answer", {}, words=_BOOLEANS)
-    return await ask_what_is_meant(terminal, value) if is_refusal(value) else value
+    return await clarify_refusal(terminal, value) if sounds_like_no(value) else value
 
 
-async def ask_what_is_meant(terminal: Terminal, refusal: str) -> str | bool:
+async def clarify_refusal(terminal: Terminal, refusal: str) -> str | bool:
     """Ask whether a refusal typed for an interrupt means False or the text itself, and return that value.
 
     Raises:
@@ -170,7 +172,7 @@ async def ask_what_is_meant(terminal: Terminal, refusal: str) -> str | bool:
 
 def warn_of_refusal(answered: Request) -> None:
     """Print a warning if an interrupt was answered with a refusal. This is for scripts, which cannot be prompted."""
-    if is_interrupt(answered) and is_refusal(answered.answer):
+    if is_interrupt(answered) and sounds_like_no(answered.answer):
         say(clean(f"Note: {short(answered.answer)!r} was sent as text, and {TEXT_IS_TRUE}; to reject, answer false"))
 
 
@@ -197,11 +199,11 @@ def votes_and_expiry_text(request: Request) -> str:
         parts.append(f"waiting for {clean(missing_voters(request))}")
     if request.expires_at is not None:
         verdict = expiry_verdict(auto_approve=True) if request.auto_approve_on_timeout else "expires"
-        parts.append(f"{verdict} {when(request.expires_at)}")
+        parts.append(f"{verdict} {format_when(request.expires_at)}")
     return "; ".join(parts)
 
 
-def _article(kind: str) -> str:
+def _kind_with_article(kind: str) -> str:
     """Return a request's kind as the object of "asks for": ``an approval``, ``an input`` or ``attention``."""
     return "attention" if kind == "attention" else f"an {kind}"
 

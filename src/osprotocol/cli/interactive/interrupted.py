@@ -41,7 +41,7 @@ class Choice(Enum):
     NEW = ("n", "new", "no")
 
 
-class Interrupted(NamedTuple):
+class InterruptedRun(NamedTuple):
     """An interrupted run and the user's choice for it.
 
     Attributes:
@@ -55,7 +55,7 @@ class Interrupted(NamedTuple):
 
 async def ask_about_interrupted(
     session: Session, workflow: Workflow[..., Any], arguments: Arguments
-) -> Interrupted | None:
+) -> InterruptedRun | None:
     """Ask what to do with the newest interrupted run that has these arguments; return None if there is none.
 
     Call it before this process becomes a worker, which would continue the run without asking. For a restart, the run's
@@ -74,7 +74,7 @@ async def ask_about_interrupted(
             # Store the command directly. `Execution.cancel` would wait for a worker to run the workflow's
             # `before_cancel` callback, and this process is not a worker yet.
             await execute(embedded_engine_of(client), run.id, c.Cancel(client.person, "replaced by a new run"))
-        return Interrupted(run.id, choice, await last_log_number(execution))
+        return InterruptedRun(run.id, choice, await last_log_number(execution))
 
 
 async def _find(client: Client, workflow: Workflow[..., Any], input_json: bytes) -> RunSnapshot | None:

@@ -52,7 +52,7 @@ def write_request(request: Request) -> None:
             "Answer": None if request.answer is None else to_json(answer),
         }
     )
-    _write_who_answered(request)
+    _write_responses_and_delegations(request)
     if request.payload is not None:
         _write_payload("Payload:", request.payload)
     if attachments_in(request.payload):
@@ -62,7 +62,7 @@ def write_request(request: Request) -> None:
     report_truncation(request.id, "answer", request.large)
 
 
-def _write_who_answered(request: Request) -> None:
+def _write_responses_and_delegations(request: Request) -> None:
     """Print a line for each response, and for each time the request was delegated or reassigned."""
     for response in request.responses:
         vote = vote_word(response)

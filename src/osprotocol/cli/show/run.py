@@ -12,13 +12,13 @@ from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.holds import is_about_undo
-from osprotocol._terminal.display import own_title, progress_text
+from osprotocol._terminal.display import custom_title, progress_text
 from osprotocol._terminal.text import real_now
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.outlines import count_activities
 from osprotocol._text.status import (
     WHEN_LIMIT_ALLOWS,
-    awaited,
+    describe_wait,
     failed_try,
     note_of,
     starters_text,
@@ -29,7 +29,7 @@ from osprotocol.cli.output import (
     clean,
     for_terminal,
     instant,
-    on_terminal,
+    is_stdout_terminal,
     pretty,
     report_truncation,
     short,
@@ -48,9 +48,9 @@ from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
 _NAME_WIDTH = len("Continued as")
 """The length of the longest fact name, which aligns the two blocks of facts."""
-_INPUT_CHARACTERS = 200
-_LISTED_CHILDREN = 5
-_BRIEF_WAITS = 5
+_MAX_INPUT_CHARACTERS = 200
+_MAX_LISTED_CHILDREN = 5
+_MAX_BRIEF_WAITS = 5
 _WHOLE_LINES, _WHOLE_CHARACTERS = 20, 2_400
 """The brief form prints a text whole up to this size, which is enough for the usual traceback of a step."""
 _END_LINES, _END_CHARACTERS = 8, 1_000
@@ -103,7 +103,7 @@ def write_run(shown: ShownRun, *, is_brief: bool) -> None:
 def _state_facts(run: RunSnapshot, *, is_brief: bool) -> dict[str, object]:
     return {
         "Run": run.id,
-        "Title": own_title(run),
+        "Title": custom_title(run),
         "Workflow": run.workflow + (f" (version {run.version})" if run.version else ""),
         "Status": state_text(run),
         "Error": short(f"{run.error.type}: {run.error.message}", limits.ERROR_CHARACTERS) if run.error else None,
@@ -155,16 +155,18 @@ def _input_text(shown: ShownRun) -> str | None:
     if shown.input is None:
         return None
     text = shown.input if isinstance(shown.input, str) else to_json(shown.input)
-    beginning = short(text, _INPUT_CHARACTERS)
+    beginning = short(text, _MAX_INPUT_CHARACTERS)
     # For a large input, `report_truncation` prints the advice instead.
-    needs_advice = len(text) > _INPUT_CHARACTERS and shown.large_input is None and on_terminal()
+    needs_advice = len(text) > _MAX_INPUT_CHARACTERS and shown.large_input is None and is_stdout_terminal()
     return f"{beginning} ('osp show {shown.run.id} --value input' prints all)" if needs_advice else beginning
 
 
 def _waits_text(run: RunSnapshot, *, is_brief: bool) -> str:
     waits = list(filter(None, map(_wait_text, run.waiting_on)))
-    if is_brief and len(waits) > _BRIEF_WAITS:
-        waits[_BRIEF_WAITS:] = [f"and {len(waits) - _BRIEF_WAITS:,} more, which 'osp show {run.id} --all' lists"]
+    if is_brief and len(waits) > _MAX_BRIEF_WAITS:
+        waits[_MAX_BRIEF_WAITS:] = [
+            f"and {len(waits) - _MAX_BRIEF_WAITS:,} more, which 'osp show {run.id} --all' lists"
+        ]
     return "; ".join(waits)
 
 
@@ -172,13 +174,13 @@ def _wait_text(wait: Waiting) -> str | None:
     """Describe a wait for a message or for a slot of a limit (the kind ``place``). Return None for other waits."""
     until = f", until {instant(wait.until)}" if wait.until else ""
     if wait.kind == "message":
-        return f"{awaited(wait)}, key {wait.key}{until}"
-    return awaited(wait) + until if wait.kind == "place" else None
+        return f"{describe_wait(wait)}, key {wait.key}{until}"
+    return describe_wait(wait) + until if wait.kind == "place" else None
 
 
 def _children_text(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> str:
     """Return the ids of a run's child runs. If there are many, a terminal gets counts by status instead."""
-    if len(started.child_ids) <= _LISTED_CHILDREN or not on_terminal():
+    if len(started.child_ids) <= _MAX_LISTED_CHILDREN or not is_stdout_terminal():
         return ", ".join(started.child_ids)
     children = (step for step in steps if step.kind == "child")
     counts = count_activities(status_of(step, started.outline_by_key.get(step.key)) for step in children)
@@ -215,7 +217,7 @@ def _write_text(text: str, command: str, *, is_brief: bool) -> None:
 
 
 def _write_open_requests(run: RunSnapshot, requests: Sequence[Request], *, is_brief: bool) -> None:
-    listed = requests[:_BRIEF_WAITS] if is_brief else requests
+    listed = requests[:_MAX_BRIEF_WAITS] if is_brief else requests
     for request in listed:
         line = f"  {request.id}  {request.kind}: {short(request.prompt)}"
         line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(request)) else ""

@@ -1,8 +1,8 @@
 """The table of a run's steps in `osp show`.
 
-A run can have thousands of steps, so the brief form reduces the table in two stages. `_summed_up` merges *similar*
-steps, which have the same kind, name and status, into one row. `_most_urgent` then drops the rows that still do not
-fit.
+A run can have thousands of steps, so the brief form reduces the table in two stages. `_merge_similar_rows` merges
+*similar* steps, which have the same kind, name and status, into one row. `_most_important_rows` then drops the rows
+that still do not fit.
 
 `outline_by_key` maps the position of a step that started another run to a summary of that run. The step's row then
 shows that run's title and activity.
@@ -19,9 +19,9 @@ from osprotocol.cli.output import duration, short, so_far, to_json, write, write
 from osprotocol.protocol.events import StepRecord
 
 _COLUMNS = ("KEY", "KIND", "NAME", "STATUS", "ATTEMPTS", "TOOK", "RESULT")
-_BRIEF_ROWS = 15
+_MAX_BRIEF_ROWS = 15
 """The most rows that the brief form shows."""
-_ALIKE_ROWS = 3
+_MAX_SIMILAR_ROWS = 3
 """Up to this many similar steps are not merged. In a larger group, this many keep their own rows by default."""
 _KEPT_ROWS_BY_STATUS = {"completed": 0, "failed": 1}
 """Smaller numbers of rows to keep for groups that have ended. `failed_items.py` lists the failures separately."""
@@ -41,8 +41,8 @@ def write_steps(
     if not steps:
         return []
     rows = [_Row([step], status_of(step, outline_by_key.get(step.key))) for step in steps]
-    if is_brief and len(rows) > _BRIEF_ROWS:
-        rows = _most_urgent(_summed_up(rows))
+    if is_brief and len(rows) > _MAX_BRIEF_ROWS:
+        rows = _most_important_rows(_merge_similar_rows(rows))
     write("Steps:")
     write_table(_COLUMNS, [_cells(row, outline_by_key) for row in rows], "")
     if len(rows) < len(steps):
@@ -62,7 +62,7 @@ def status_of(step: StepRecord, run: Outline | None) -> str:
     return UNFINISHED if step.kind == "child" and step.status == "running" else step.status
 
 
-def _summed_up(rows: Sequence[_Row]) -> list[_Row]:
+def _merge_similar_rows(rows: Sequence[_Row]) -> list[_Row]:
     """Merge each large group of similar steps into one row. The first few keep their rows unless they completed."""
     rows_by_group: dict[tuple[str, str, str], list[_Row]] = {}
     for row in rows:
@@ -70,10 +70,10 @@ def _summed_up(rows: Sequence[_Row]) -> list[_Row]:
         rows_by_group.setdefault((step.kind, step.name, row.status), []).append(row)
     merged_rows: list[_Row] = []
     for (_, _, status), similar_rows in rows_by_group.items():
-        if len(similar_rows) <= _ALIKE_ROWS:
+        if len(similar_rows) <= _MAX_SIMILAR_ROWS:
             merged_rows += similar_rows
             continue
-        unmerged_count = _KEPT_ROWS_BY_STATUS.get(status, _ALIKE_ROWS)
+        unmerged_count = _KEPT_ROWS_BY_STATUS.get(status, _MAX_SIMILAR_ROWS)
         merged_rows += [
             *similar_rows[:unmerged_count],
             _Row([row.steps[0] for row in similar_rows[unmerged_count:]], status),
@@ -82,8 +82,8 @@ def _summed_up(rows: Sequence[_Row]) -> list[_Row]:
     return sorted(merged_rows, key=lambda row: index_by_step_id[id(row.steps[0])])
 
 
-def _most_urgent(rows: Sequence[_Row]) -> list[_Row]:
-    """Return the `_BRIEF_ROWS` most important rows, in their original order.
+def _most_important_rows(rows: Sequence[_Row]) -> list[_Row]:
+    """Return the `_MAX_BRIEF_ROWS` most important rows, in their original order.
 
     Completed rows are dropped first. Among equals, rows with fewer steps go first, and then earlier rows.
     """
@@ -91,7 +91,7 @@ def _most_urgent(rows: Sequence[_Row]) -> list[_Row]:
     def rank(index: int) -> tuple[bool, int, int]:
         return rows[index].status != "completed", len(rows[index].steps), index
 
-    kept_indexes = sorted(range(len(rows)), key=rank)[-_BRIEF_ROWS:]
+    kept_indexes = sorted(range(len(rows)), key=rank)[-_MAX_BRIEF_ROWS:]
     return [rows[index] for index in sorted(kept_indexes)]
 
 
@@ -99,14 +99,22 @@ def _cells(row: _Row, outline_by_key: Mapping[str, Outline]) -> tuple[object, ..
     """Return the cells of a row, in the order of `_COLUMNS`."""
     step = row.steps[0]
     if len(row.steps) > 1:
-        return f"{step.key} …", step.kind, step.name, f"{len(row.steps):,} {row.status}", "", _took(row.steps), ""
+        return (
+            f"{step.key} …",
+            step.kind,
+            step.name,
+            f"{len(row.steps):,} {row.status}",
+            "",
+            _duration_text(row.steps),
+            "",
+        )
     run = outline_by_key.get(step.key)
     title = step.title if run is None else run.title
     name = f"{step.name}: {title}" if title else step.name
-    return step.key, step.kind, name, row.status, step.attempts, _took(row.steps), short(_outcome_text(step))
+    return step.key, step.kind, name, row.status, step.attempts, _duration_text(row.steps), short(_outcome_text(step))
 
 
-def _took(steps: Sequence[StepRecord]) -> str:
+def _duration_text(steps: Sequence[StepRecord]) -> str:
     """Return the time from the first start to the last end, or until now while a step is running."""
     starts = [step.started_at for step in steps if step.started_at is not None]
     ends = [step.ended_at for step in steps if step.ended_at is not None]

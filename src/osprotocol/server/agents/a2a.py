@@ -4,8 +4,8 @@ An agent reads the *agent card* to learn the *skills* on offer, which are the wo
 JSON-RPC, which starts a run or answers a request of a run. A2A calls the run a *task*, and a conversation of several
 tasks a *context*. ``/a2a`` offers every workflow, and ``/a2a/WORKFLOW`` offers a single one.
 
-`_answer` validates each call and dispatches it to `_Methods`. `a2a_messages.py` reads incoming messages, `a2a_tasks.py`
-renders runs as tasks, and `a2a_responses.py` sends the responses that take time.
+`_handle_call` validates each call and dispatches it to `_A2AMethods`. `a2a_messages.py` reads incoming messages,
+`a2a_tasks.py` renders runs as tasks, and `a2a_responses.py` sends the responses that take time.
 """
 
 from __future__ import annotations
@@ -29,15 +29,22 @@ from osprotocol._values.redaction import redact_text
 from osprotocol.engine import Filter, Update
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunOptions, RunStatus
-from osprotocol.server.agents.a2a_messages import UnsupportedPartError, answer, check_message, value_in
-from osprotocol.server.agents.a2a_responses import KeptAlive, TaskStream
-from osprotocol.server.agents.a2a_tasks import CONTEXT, MESSAGE, STATES, card_of, context_of, task_of
+from osprotocol.server.agents.a2a_messages import UnsupportedPartError, answer_request, check_message, message_value
+from osprotocol.server.agents.a2a_responses import KeepAliveResponse, TaskStream
+from osprotocol.server.agents.a2a_tasks import (
+    CONTEXT_LABEL,
+    MESSAGE_LABEL,
+    TASK_STATE_BY_STATUS,
+    agent_card,
+    context_of,
+    task_of,
+)
 from osprotocol.server.agents.gateway import ServerGateway, find, wait_until
-from osprotocol.server.agents.tools import PATIENCE_S, is_at_rest
+from osprotocol.server.agents.tools import CALL_TIMEOUT_S, is_final_or_awaiting
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.middleware import BODY_BYTES
 from osprotocol.server.http.responses import JSON
-from osprotocol.server.routes.workflows import find_workflow
+from osprotocol.server.routes.workflows import describe_workflow
 from osprotocol.server.state import RequestState, ScopedState
 
 router = APIRouter(include_in_schema=False)
@@ -45,7 +52,7 @@ Reader = Annotated[Principal, allow(Permission.READ)]
 """The type of a route parameter that makes FastAPI authenticate the caller and require the permission to read."""
 
 VERSION = "1.0"
-_CODES = {
+_ERROR_CODE_BY_NAME = {
     "TASK_NOT_FOUND": -32001,
     "TASK_NOT_CANCELABLE": -32002,
     "PUSH_NOTIFICATION_NOT_SUPPORTED": -32003,
@@ -55,11 +62,17 @@ _CODES = {
 }
 """The JSON-RPC code of each error that A2A defines, by the error's name."""
 # The standard error codes of JSON-RPC 2.0.
-_NOT_JSON, _NO_REQUEST, _NO_METHOD, _INVALID, _INTERNAL = -32700, -32600, -32601, -32602, -32603
-_CLEANUP_S = 10.0
+_PARSE_ERROR, _INVALID_REQUEST, _METHOD_NOT_FOUND, _INVALID_PARAMS, _INTERNAL_ERROR = (
+    -32700,
+    -32600,
+    -32601,
+    -32602,
+    -32603,
+)
+_CANCEL_TIMEOUT_S = 10.0
 """How long ``CancelTask`` waits for the run to finish its cleanup before it returns the task as it is."""
-_PAGE = 50
-_COUNTED = 10
+_DEFAULT_PAGE_SIZE = 50
+_MAX_PAGES_COUNTED = 10
 """The maximum number of pages that ``ListTasks`` reads for ``totalSize``. Beyond that, the total is too low."""
 
 
@@ -67,7 +80,7 @@ class A2AError(Exception):
     """An error of the protocol: a JSON-RPC code, or the name of one of A2A's own errors.
 
     Attributes:
-        kind: a standard JSON-RPC code, or a key of `_CODES`.
+        kind: a standard JSON-RPC code, or a key of `_ERROR_CODE_BY_NAME`.
         message: the explanation for the caller.
     """
 
@@ -77,19 +90,19 @@ class A2AError(Exception):
 
     def shown(self) -> dict[str, Any]:
         """Return the ``error`` object of a JSON-RPC response, with tokens redacted from the message."""
-        fields = {"code": _CODES.get(str(self.kind), self.kind), "message": redact_text(self.message)}
+        fields = {"code": _ERROR_CODE_BY_NAME.get(str(self.kind), self.kind), "message": redact_text(self.message)}
         if isinstance(self.kind, int):
             return fields
         info = {"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": self.kind, "domain": "a2a-protocol.org"}
         return {**fields, "data": [info]}
 
 
-_TOLD = (A2AError, UnsupportedPartError, e.OSProtocolError)
+_REPORTED_ERRORS = (A2AError, UnsupportedPartError, e.OSProtocolError)
 """The exceptions that are sent to the caller as JSON-RPC errors. Any other exception propagates."""
 
 
-def _error_of(error: Exception) -> A2AError:
-    """Translate an exception of `_TOLD` into an A2A error. Any other exception is raised again."""
+def _to_a2a_error(error: Exception) -> A2AError:
+    """Translate an exception of `_REPORTED_ERRORS` into an A2A error. Any other exception is raised again."""
     match error:
         case A2AError():
             return error
@@ -98,9 +111,9 @@ def _error_of(error: Exception) -> A2AError:
         case e.RunNotFoundError():
             return A2AError("TASK_NOT_FOUND", str(error))
         case e.OSProtocolError() if error.http_status < 500:
-            return A2AError(_INVALID, str(error))
+            return A2AError(_INVALID_PARAMS, str(error))
         case e.OSProtocolError():
-            return A2AError(_INTERNAL, str(error))
+            return A2AError(_INTERNAL_ERROR, str(error))
         case _:
             raise error
 
@@ -111,17 +124,17 @@ def _error_of(error: Exception) -> A2AError:
 @router.get("/.well-known/agent-card.json")
 async def get_card(state: RequestState, principal: Reader) -> Response:
     """The card of an agent that has every workflow as a skill."""
-    return _card(card_of(state.client.workflows(), "osprotocol", f"{state.address}/a2a"))
+    return _card_response(agent_card(state.client.workflows(), "osprotocol", f"{state.address}/a2a"))
 
 
 @router.get("/a2a/{workflow}/.well-known/agent-card.json")
 async def get_card_of_workflow(workflow: str, state: RequestState, principal: Reader) -> Response:
     """The card of an agent that does one thing, so that a text is all that it needs."""
-    info = find_workflow(state, workflow)
-    return _card(card_of([info], info.name, f"{state.address}/a2a/{workflow}"))
+    info = describe_workflow(state, workflow)
+    return _card_response(agent_card([info], info.name, f"{state.address}/a2a/{workflow}"))
 
 
-def _card(card: dict[str, Any]) -> Response:
+def _card_response(card: dict[str, Any]) -> Response:
     """Return the HTTP response for an agent card. Only private caches may keep it, as it depends on the caller."""
     body = to_json(card)
     headers = {"ETag": f'"{hashlib.sha256(body).hexdigest()[:32]}"', "Cache-Control": "private, max-age=60"}
@@ -131,16 +144,16 @@ def _card(card: dict[str, Any]) -> Response:
 @router.post("/a2a")
 async def answer_agent(request: Request, state: RequestState, principal: Reader) -> Response:
     """Answer another agent. Each method asks for its own permission."""
-    return await _answer(request, state, None)
+    return await _handle_call(request, state, None)
 
 
 @router.post("/a2a/{workflow}")
 async def answer_agent_of_workflow(workflow: str, request: Request, state: RequestState, principal: Reader) -> Response:
     """As `answer_agent`, for the tasks of one workflow."""
-    return await _answer(request, state, find_workflow(state, workflow).name)
+    return await _handle_call(request, state, describe_workflow(state, workflow).name)
 
 
-async def _answer(request: Request, state: ScopedState, workflow: str | None) -> Response:
+async def _handle_call(request: Request, state: ScopedState, workflow: str | None) -> Response:
     """Validate a JSON-RPC call, and return its response: an event stream, a JSON result or a JSON-RPC error.
 
     `workflow` is the workflow in the URL, or None for ``/a2a``. JSON-RPC errors have the HTTP status 200.
@@ -151,39 +164,39 @@ async def _answer(request: Request, state: ScopedState, workflow: str | None) ->
         try:
             body = parse(as_utf8(await request.body()), "body", limit=BODY_BYTES)
         except e.UsageError as error:
-            raise A2AError(_NOT_JSON, str(error)) from None
+            raise A2AError(_PARSE_ERROR, str(error)) from None
         if not isinstance(body, dict) or body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):
-            raise A2AError(_NO_REQUEST, "the body must be a JSON-RPC 2.0 request")
+            raise A2AError(_INVALID_REQUEST, "the body must be a JSON-RPC 2.0 request")
         call = body
         if request.headers.get("a2a-version", VERSION) not in (VERSION, ""):
             raise A2AError("VERSION_NOT_SUPPORTED", f"the version must be {VERSION}")
         params = call.get("params") or {}
         if not isinstance(params, dict):
-            raise A2AError(_INVALID, "params must be an object")
-        methods = _Methods(ServerGateway(state, "a2a"), workflow)
+            raise A2AError(_INVALID_PARAMS, "params must be an object")
+        methods = _A2AMethods(ServerGateway(state, "a2a"), workflow)
         if call["method"] in ("SendStreamingMessage", "SubscribeToTask"):
             sends_message = call["method"] == "SendStreamingMessage"
-            update = await (methods.take_message(params) if sends_message else methods.find_unfinished(params))
+            update = await (methods.handle_message(params) if sends_message else methods.find_unfinished(params))
             # The hub distributes the server's live events. `TaskStream` unsubscribes when the response ends.
             subscription = await state.hub.subscribe(state.principal, update.run_id)
             return TaskStream(
                 request, state, methods.gateway, subscription, call.get("id"), ends_on_input_required=sends_message
             )
-        # The method runs only when Starlette sends this response, so `_result` has to catch errors itself.
-        return KeptAlive(partial(_result, methods, call, params), state.hub.pace)
-    except _TOLD as error:
-        return Response(_reply(call, error=_error_of(error).shown()), media_type=JSON)
+        # The method runs only when Starlette sends this response, so `_run_method` has to catch errors itself.
+        return KeepAliveResponse(partial(_run_method, methods, call, params), state.hub.intervals)
+    except _REPORTED_ERRORS as error:
+        return Response(_encode_response(call, error=_to_a2a_error(error).shown()), media_type=JSON)
 
 
-async def _result(methods: _Methods, call: dict[str, Any], params: dict[str, Any]) -> bytes:
+async def _run_method(methods: _A2AMethods, call: dict[str, Any], params: dict[str, Any]) -> bytes:
     """Run a method that does not stream, and return the JSON-RPC response with its result or error."""
     try:
-        return _reply(call, result=await methods.call(call["method"], params))
-    except _TOLD as error:
-        return _reply(call, error=_error_of(error).shown())
+        return _encode_response(call, result=await methods.call(call["method"], params))
+    except _REPORTED_ERRORS as error:
+        return _encode_response(call, error=_to_a2a_error(error).shown())
 
 
-def _reply(call: dict[str, Any], **outcome: Any) -> bytes:
+def _encode_response(call: dict[str, Any], **outcome: Any) -> bytes:
     """Return the JSON-RPC response to a call. Pass either ``result=`` or ``error=``."""
     return to_json({"jsonrpc": "2.0", "id": call.get("id"), **outcome})
 
@@ -191,7 +204,7 @@ def _reply(call: dict[str, Any], **outcome: Any) -> bytes:
 # ----------------------------------------------------------------------------------------------------------- methods
 
 
-class _Methods:
+class _A2AMethods:
     """The JSON-RPC methods of A2A, for one HTTP request.
 
     Args:
@@ -221,7 +234,7 @@ class _Methods:
             raise A2AError("PUSH_NOTIFICATION_NOT_SUPPORTED", "use SubscribeToTask or GetTask")
         if method == "GetExtendedAgentCard":
             raise A2AError("UNSUPPORTED_OPERATION", "the agent card has everything")
-        raise A2AError(_NO_METHOD, f"no method {method[:80]!r}")
+        raise A2AError(_METHOD_NOT_FOUND, f"no method {method[:80]!r}")
 
     async def _find(self, task_id: Any) -> Update:
         """Return the state of a task's run. A run of another workflow than the URL's counts as not found."""
@@ -238,23 +251,23 @@ class _Methods:
             raise A2AError("UNSUPPORTED_OPERATION", f"task {update.run_id} is {update.status.value}; use GetTask")
         return update
 
-    async def take_message(self, params: dict[str, Any]) -> Update:
+    async def handle_message(self, params: dict[str, Any]) -> Update:
         """Start a run from a message, or answer the run that its ``taskId`` names. Return the run's state."""
         message = check_message(params.get("message"))
         if message.get("taskId"):
-            return await self._take_answer(message)
-        workflow, digest = self._workflow_for(message), _digest(self.gateway.person, message)
+            return await self._answer_task(message)
+        workflow, digest = self._workflow_for(message), _message_digest(self.gateway.person, message)
         options = RunOptions(
             labels={
-                CONTEXT: message.get("contextId") or digest[:32],
-                MESSAGE: message["messageId"][: limits.LABEL_VALUE_CHARACTERS],
+                CONTEXT_LABEL: message.get("contextId") or digest[:32],
+                MESSAGE_LABEL: message["messageId"][: limits.LABEL_VALUE_CHARACTERS],
             },
             # Agents resend a message when they get no response, and that must not start a second run. The key covers
             # the sender and the whole message, because different messages may have the same id.
             idempotency_key=f"a2a-{digest}",
         )
         # A message always has at least one part, so ignore the parts if the workflow takes no input.
-        value = None if workflow.input_schema is None else value_in(message["parts"])
+        value = None if workflow.input_schema is None else message_value(message["parts"])
         return await self.gateway.start(workflow.name, value, options)
 
     def _workflow_for(self, message: dict[str, Any]) -> WorkflowInfo:
@@ -270,7 +283,7 @@ class _Methods:
             raise e.InvalidValueError("message", (("$.message.metadata.skill", problem),))
         return catalog.describe(name)
 
-    async def _take_answer(self, message: dict[str, Any]) -> Update:
+    async def _answer_task(self, message: dict[str, Any]) -> Update:
         """Answer an open approval or input request of the message's task, and return the run's new state."""
         update = await self._find(message["taskId"])
         if message.get("contextId") not in (None, "", context_of(update)):
@@ -284,15 +297,15 @@ class _Methods:
         if update.status.is_final or not answerable:
             description = update.status.value if update.status.is_final else "not waiting for a message"
             raise A2AError("UNSUPPORTED_OPERATION", f"task {update.run_id} is {description}")
-        await answer(self.gateway, update.run_id, answerable, message["parts"])
+        await answer_request(self.gateway, update.run_id, answerable, message["parts"])
         return await self.gateway.engine.get(update.run_id)
 
     async def _send(self, params: dict[str, Any]) -> Any:
         """Handle ``SendMessage``. By default, wait a limited time for the run to end or to start awaiting something."""
-        update = await self.take_message(params)
+        update = await self.handle_message(params)
         configuration = params.get("configuration")
         if not (isinstance(configuration, dict) and configuration.get("returnImmediately")):
-            update = await wait_until(self.gateway.engine, update.run_id, is_at_rest, PATIENCE_S)
+            update = await wait_until(self.gateway.engine, update.run_id, is_final_or_awaiting, CALL_TIMEOUT_S)
         return {"task": await task_of(self.gateway, update)}
 
     async def _get(self, params: dict[str, Any]) -> Any:
@@ -307,19 +320,23 @@ class _Methods:
         except (e.InvalidTransitionError, e.CancelVetoedError) as error:
             raise A2AError("TASK_NOT_CANCELABLE", str(error)) from None
         update = await wait_until(
-            self.gateway.engine, update.run_id, lambda current: current.status.is_final, _CLEANUP_S
+            self.gateway.engine, update.run_id, lambda current: current.status.is_final, _CANCEL_TIMEOUT_S
         )
         return await task_of(self.gateway, update)
 
     async def _list(self, params: dict[str, Any]) -> Any:
         """Handle ``ListTasks``. A page that is filtered by state may have fewer than ``pageSize`` tasks."""
-        size, task_state, context = params.get("pageSize", _PAGE), params.get("status"), params.get("contextId")
+        size, task_state, context = (
+            params.get("pageSize", _DEFAULT_PAGE_SIZE),
+            params.get("status"),
+            params.get("contextId"),
+        )
         if not isinstance(size, int) or not 1 <= size <= 100:
-            raise A2AError(_INVALID, "pageSize must be from 1 to 100")
+            raise A2AError(_INVALID_PARAMS, "pageSize must be from 1 to 100")
         for name in ("contextId", "pageToken", "status"):
             if not isinstance(params.get(name, ""), str):
-                raise A2AError(_INVALID, f"{name} must be a text")
-        statuses = [status for status, name in STATES.items() if name == task_state]
+                raise A2AError(_INVALID_PARAMS, f"{name} must be a text")
+        statuses = [status for status, name in TASK_STATE_BY_STATUS.items() if name == task_state]
         # An awaiting run is INPUT_REQUIRED if it has a request that an agent could answer, and WORKING otherwise. The
         # store cannot filter on that, so both states read all awaiting runs, and the tasks are filtered below.
         if task_state == "TASK_STATE_INPUT_REQUIRED":
@@ -327,8 +344,8 @@ class _Methods:
         elif task_state == "TASK_STATE_WORKING":
             statuses.append(RunStatus.AWAITING)
         elif task_state and not statuses:
-            raise A2AError(_INVALID, f"no task has the status {str(task_state)[:40]!r}")
-        run_filter = Filter(tuple(statuses), self._workflow, {CONTEXT: context} if context else {})
+            raise A2AError(_INVALID_PARAMS, f"no task has the status {str(task_state)[:40]!r}")
+        run_filter = Filter(tuple(statuses), self._workflow, {CONTEXT_LABEL: context} if context else {})
         engine = self.gateway.engine
         page = await engine.list_runs(run_filter, size, params.get("pageToken") or None)
         updates = [await engine.get(run.id) for run in page.items]
@@ -343,9 +360,9 @@ class _Methods:
         return {"tasks": tasks, "nextPageToken": page.next_cursor or "", "pageSize": size, "totalSize": total}
 
     async def _count(self, run_filter: Filter) -> int:
-        """Count the runs that match a filter, reading at most `_COUNTED` pages."""
+        """Count the runs that match a filter, reading at most `_MAX_PAGES_COUNTED` pages."""
         count, cursor = 0, None
-        for _ in range(_COUNTED):
+        for _ in range(_MAX_PAGES_COUNTED):
             page = await self.gateway.engine.list_runs(run_filter, limits.PAGE_SIZE, cursor)
             count, cursor = count + len(page.items), page.next_cursor
             if cursor is None:
@@ -353,6 +370,6 @@ class _Methods:
         return count
 
 
-def _digest(person: str, message: dict[str, Any]) -> str:
+def _message_digest(person: str, message: dict[str, Any]) -> str:
     """Return a hash of a message and its sender, which is the same when the message is sent again."""
     return hashlib.sha256(canonical([person, message])).hexdigest()

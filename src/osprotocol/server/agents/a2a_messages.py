@@ -2,7 +2,8 @@
 
 A message has a list of *parts*, each either ``{"text": ...}`` or ``{"data": JSON}``; files are not supported. (These
 are A2A's parts, not the parts that a step streams.) Many agents send only text, so answers such as "yes" or "42" are
-converted to what the request expects. `a2a.py` calls `check_message` first, and then `value_in` or `answer`.
+converted to what the request expects. `a2a.py` calls `check_message` first, and then `message_value` or
+`answer_request`.
 """
 
 from __future__ import annotations
@@ -16,10 +17,10 @@ from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._values.schemas.reader import is_text
 from osprotocol.errors import InvalidAnswerError, InvalidValueError
 from osprotocol.protocol.request import Request
-from osprotocol.server.agents.a2a_tasks import MODES
+from osprotocol.server.agents.a2a_tasks import MEDIA_TYPES
 from osprotocol.server.agents.gateway import Gateway
 
-_YES, _NO = ("approve", "approved", "yes"), ("reject", "rejected", "no")
+_APPROVE_WORDS, _REJECT_WORDS = ("approve", "approved", "yes"), ("reject", "rejected", "no")
 
 
 class UnsupportedPartError(Exception):
@@ -47,12 +48,12 @@ def check_message(message: Any) -> dict[str, Any]:
         raise InvalidValueError("params", tuple(problems))
     for part in message["parts"]:
         # A part without a media type is accepted, since the default is a supported type.
-        if not {"text", "data"} & part.keys() or part.get("mediaType", MODES[0]) not in MODES:
+        if not {"text", "data"} & part.keys() or part.get("mediaType", MEDIA_TYPES[0]) not in MEDIA_TYPES:
             raise UnsupportedPartError(f"a part must be text or JSON data, not {part.get('mediaType') or 'a file'}")
     return message
 
 
-def value_in(parts: Sequence[Mapping[str, Any]]) -> Any:
+def message_value(parts: Sequence[Mapping[str, Any]]) -> Any:
     """Return the value of a message: its only data part, a list of its data parts, or else its text parts joined."""
     data = [part["data"] for part in parts if "data" in part]
     if data:
@@ -60,7 +61,7 @@ def value_in(parts: Sequence[Mapping[str, Any]]) -> Any:
     return "\n".join(str(part["text"]) for part in parts)
 
 
-async def answer(
+async def answer_request(
     gateway: Gateway, run_id: str, requests: Sequence[Request], parts: Sequence[Mapping[str, Any]]
 ) -> None:
     """Answer one of a run's open `requests` with the parts of a message.
@@ -78,7 +79,7 @@ async def answer(
         InvalidValueError: the message does not identify exactly one open request.
         OSProtocolError: the answer is rejected.
     """
-    value = value_in(parts)
+    value = message_value(parts)
     envelope = value if isinstance(value, dict) and "request" in value else {}
     # If the message names no request, every open request matches.
     matches = [candidate for candidate in requests if candidate.id == envelope.get("request", candidate.id)]
@@ -96,7 +97,7 @@ async def answer(
     if request.kind == "approval" or decides_interrupt:
         await _vote(gateway, request, value, envelope)
     else:
-        await gateway.respond(request, _typed(value, request.schema_ or {}))
+        await gateway.respond(request, _parse_text_answer(value, request.schema_ or {}))
 
 
 async def _vote(gateway: Gateway, request: Request, value: Any, envelope: Mapping[str, Any]) -> None:
@@ -110,13 +111,13 @@ async def _vote(gateway: Gateway, request: Request, value: Any, envelope: Mappin
     """
     fields = value if isinstance(value, dict) else {"decision": value}
     decision, reason = str(fields.get("decision", "")).strip().lower().rstrip(".!"), fields.get("reason")
-    if decision not in (*_YES, *_NO):
+    if decision not in (*_APPROVE_WORDS, *_REJECT_WORDS):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "must be approve or reject"),))
     reason, seen = (None if text is None else str(text) for text in (reason, envelope.get("seen", fields.get("seen"))))
-    await gateway.vote(request, decision in _YES, reason, seen, fields.get("value"))
+    await gateway.vote(request, decision in _APPROVE_WORDS, reason, seen, fields.get("value"))
 
 
-def _typed(value: Any, schema: Mapping[str, Any]) -> Any:
+def _parse_text_answer(value: Any, schema: Mapping[str, Any]) -> Any:
     """Parse a text answer as JSON, unless the request's schema asks for a string.
 
     For an integer schema, "42" becomes 42. A text that is not JSON is returned unchanged, and is validated as a string.

@@ -1,4 +1,4 @@
-"""The A2A responses that take time: a slow JSON result (`KeptAlive`) and a task's event stream (`TaskStream`).
+"""The A2A responses that take time: a slow JSON result (`KeepAliveResponse`) and a task's event stream (`TaskStream`).
 
 Clients give up on a silent connection (a2a-sdk after five seconds), so both responses send filler while they wait.
 `a2a.py` returns them from its routes, and Starlette then calls them as ASGI applications.
@@ -30,24 +30,24 @@ from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.http.responses import JSON
 from osprotocol.server.state import ScopedState
 from osprotocol.server.streaming.frames import HEARTBEAT, MEDIA_TYPE
-from osprotocol.server.streaming.hub import Pace
+from osprotocol.server.streaming.hub import StreamIntervals
 from osprotocol.server.streaming.subscription import Subscription
 
-_SILENCE_S = 2.0
-_LAST_PARTS_S = 2.0
+_MAX_SILENCE_S = 2.0
+_LAST_PARTS_TIMEOUT_S = 2.0
 """How long an ending stream waits for the last parts, which may be read later than the status that follows them."""
-_PARTS_BEHIND = 100
+_MAX_QUEUED_PARTS = 100
 """The maximum number of parts that are read but not yet sent. Reading pauses when the queue is full."""
-_UNBUFFERED = {"X-Accel-Buffering": "no"}
+_NO_BUFFERING_HEADERS = {"X-Accel-Buffering": "no"}
 """The header that stops a proxy such as nginx from buffering the response."""
 
 
-def silence_s(pace: Pace) -> float:
+def max_silence_s(pace: StreamIntervals) -> float:
     """Return the longest time for which a response may send nothing. `pace` has the timing of the server's streams."""
-    return min(pace.heartbeat_s, _SILENCE_S)
+    return min(pace.heartbeat_s, _MAX_SILENCE_S)
 
 
-class KeptAlive(Response):
+class KeepAliveResponse(Response):
     """A JSON response that sends line breaks until its body is ready. JSON allows whitespace before a value.
 
     Args:
@@ -55,20 +55,20 @@ class KeptAlive(Response):
         pace: the timing of the server's streams.
     """
 
-    def __init__(self, make_body: Callable[[], Coroutine[Any, Any, bytes]], pace: Pace) -> None:
+    def __init__(self, make_body: Callable[[], Coroutine[Any, Any, bytes]], pace: StreamIntervals) -> None:
         super().__init__()
-        self._make = make_body
-        self._silence_s = silence_s(pace)
+        self._make_body = make_body
+        self._max_silence_s = max_silence_s(pace)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Compute the body, and send it as a plain response if it is ready soon, and otherwise as a stream."""
-        body_task = start_task(self._make())
+        body_task = start_task(self._make_body())
         try:
-            await asyncio.wait((body_task,), timeout=self._silence_s)
+            await asyncio.wait((body_task,), timeout=self._max_silence_s)
             if body_task.done():
                 response = Response(body_task.result(), media_type=JSON)
             else:
-                response = StreamingResponse(self._chunks(body_task), headers=_UNBUFFERED, media_type=JSON)
+                response = StreamingResponse(self._chunks(body_task), headers=_NO_BUFFERING_HEADERS, media_type=JSON)
             await response(scope, receive, send)
         finally:
             await cancel_all(body_task)
@@ -76,7 +76,7 @@ class KeptAlive(Response):
     async def _chunks(self, body_task: asyncio.Task[bytes]) -> AsyncIterator[bytes]:
         while not body_task.done():
             yield b"\n"
-            await asyncio.wait((body_task,), timeout=self._silence_s)
+            await asyncio.wait((body_task,), timeout=self._max_silence_s)
         yield body_task.result()
 
 
@@ -88,21 +88,21 @@ class LiveArtifacts:
 
     def __init__(self, run_id: str) -> None:
         self._run_id = run_id
-        self._open: set[str] = set()
+        self._open_positions: set[str] = set()
         """The positions (`Part.key`) of the steps whose artifact has begun and not yet ended."""
 
     @property
     def has_open(self) -> bool:
         """Whether some artifact still lacks its last chunk."""
-        return bool(self._open)
+        return bool(self._open_positions)
 
     def chunk_of(self, part: Part) -> dict[str, Any]:
         """Return the fields of the ``artifactUpdate`` for a part, and record whether its artifact stays open."""
-        is_begun = part.key in self._open
+        is_begun = part.key in self._open_positions
         if part.ended:
-            self._open.discard(part.key)
+            self._open_positions.discard(part.key)
         else:
-            self._open.add(part.key)
+            self._open_positions.add(part.key)
         artifact = {
             "artifactId": f"{self._run_id}-live-{part.key}",
             "name": part.step,
@@ -145,14 +145,14 @@ class TaskStream(StreamingResponse):
         self._subscription = subscription
         self._run_id = subscription.run_id or ""
         self._call_id = call_id
-        self._to_question = ends_on_input_required
-        self._news = asyncio.Event()
+        self._ends_on_input_required = ends_on_input_required
+        self._wakeup = asyncio.Event()
         """Set when there may be something new to send."""
-        self._parts = asyncio.Queue[Part | None](_PARTS_BEHIND)
+        self._parts = asyncio.Queue[Part | None](_MAX_QUEUED_PARTS)
         """The parts that are read but not yet sent. None marks the end."""
         self._has_more_parts = True
-        self._live = LiveArtifacts(self._run_id)
-        super().__init__(self._frames(), headers=_UNBUFFERED, media_type=MEDIA_TYPE)
+        self._live_artifacts = LiveArtifacts(self._run_id)
+        super().__init__(self._frames(), headers=_NO_BUFFERING_HEADERS, media_type=MEDIA_TYPE)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Send the stream while the background readers run, then release the subscription."""
@@ -167,15 +167,15 @@ class TaskStream(StreamingResponse):
         """Wake `_frames` whenever the run has new events. Their content is not needed, as `_frames` reads the run."""
         self._subscription.go_live()
         while not self._subscription.finished.is_set():
-            await self._subscription.next(self._state.hub.pace.heartbeat_s)
-            self._news.set()
+            await self._subscription.next(self._state.hub.intervals.heartbeat_s)
+            self._wakeup.set()
 
     async def _read_parts(self) -> None:
         """Queue the parts that the run's steps stream, and then None. A failure ends the stream."""
         try:
             async for part in self._gateway.engine.parts(self._run_id):
                 await self._parts.put(part)
-                self._news.set()
+                self._wakeup.set()
         except RunNotFoundError:
             self._subscription.finish()  # The run was deleted.
         except Exception as error:  # noqa: BLE001 - nobody awaits this task
@@ -189,26 +189,28 @@ class TaskStream(StreamingResponse):
         The first event is the whole task. After that, each round sends the new parts, then the result if the run has
         completed, and then the status if it has changed.
         """
-        pace = self._state.hub.pace
+        pace = self._state.hub.intervals
         sent_summary: Any = None
         sent_at = monotonic_s()
         while not self._subscription.finished.is_set():
             # Clear the flag before reading, so that a change during this round causes another round.
-            self._news.clear()
+            self._wakeup.clear()
             update = await self._gateway.engine.get(self._run_id)
             status = await status_of(self._gateway, update)
             # The summary leaves out the timestamp and the message id, which change even if there is nothing new to
             # report.
             summary = status["state"], status.get("message", {}).get("parts")
             ids = {"taskId": self._run_id, "contextId": context_of(update)}
-            is_last = update.status.is_final or (self._to_question and status["state"] == "TASK_STATE_INPUT_REQUIRED")
+            is_last = update.status.is_final or (
+                self._ends_on_input_required and status["state"] == "TASK_STATE_INPUT_REQUIRED"
+            )
             if sent_summary is None:
                 yield self._frame({"task": await task_of(self._gateway, update)})
                 if is_last:
                     return
                 sent_summary = summary
-            async for part in self._sent_parts(is_last=is_last, is_final=update.status.is_final):
-                yield self._frame({"artifactUpdate": {**ids, **self._live.chunk_of(part)}})
+            async for part in self._drain_parts(is_last=is_last, is_final=update.status.is_final):
+                yield self._frame({"artifactUpdate": {**ids, **self._live_artifacts.chunk_of(part)}})
                 sent_at = monotonic_s()
             if summary != sent_summary:
                 if update.status is RunStatus.COMPLETED:
@@ -218,18 +220,18 @@ class TaskStream(StreamingResponse):
                 sent_summary, sent_at = summary, monotonic_s()
             if is_last:
                 return
-            if monotonic_s() - sent_at >= silence_s(pace):
+            if monotonic_s() - sent_at >= max_silence_s(pace):
                 yield HEARTBEAT
                 sent_at = monotonic_s()
             with suppress(TimeoutError):
-                async with asyncio.timeout(sent_at + silence_s(pace) - monotonic_s()):
-                    await self._news.wait()
+                async with asyncio.timeout(sent_at + max_silence_s(pace) - monotonic_s()):
+                    await self._wakeup.wait()
             # Stop if the caller's credentials were revoked or their rights have changed.
             if await authenticator_of(self._request).current_principal(self._request) != self._state.principal:
                 return
 
-    async def _sent_parts(self, *, is_last: bool, is_final: bool) -> AsyncIterator[Part]:
-        """Yield the queued parts. In the stream's last round, also wait up to `_LAST_PARTS_S` for the remaining parts.
+    async def _drain_parts(self, *, is_last: bool, is_final: bool) -> AsyncIterator[Part]:
+        """Yield the queued parts. In the last round, also wait up to `_LAST_PARTS_TIMEOUT_S` for the others.
 
         If the run has ended (`is_final`), the wait lasts until the parts end. If the run only needs input, more parts
         may follow later, so the wait lasts only until the open artifacts are complete.
@@ -237,8 +239,13 @@ class TaskStream(StreamingResponse):
         for _ in range(self._parts.qsize()):
             if (part := await self._next_part()) is not None:
                 yield part
-        deadline = monotonic_s() + _LAST_PARTS_S
-        while is_last and self._has_more_parts and (is_final or self._live.has_open) and monotonic_s() < deadline:
+        deadline = monotonic_s() + _LAST_PARTS_TIMEOUT_S
+        while (
+            is_last
+            and self._has_more_parts
+            and (is_final or self._live_artifacts.has_open)
+            and monotonic_s() < deadline
+        ):
             try:
                 part = await asyncio.wait_for(self._next_part(), deadline - monotonic_s())
             except TimeoutError:

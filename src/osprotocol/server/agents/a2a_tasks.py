@@ -17,11 +17,11 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.gateway import Gateway
 from osprotocol.server.agents.run_status import failure_of, message_of, result_of, state_of
 
-CONTEXT, MESSAGE = "a2a-context", "a2a-message"
+CONTEXT_LABEL, MESSAGE_LABEL = "a2a-context", "a2a-message"
 """The names of the run labels that hold the ids of its conversation and of the message that started it."""
-MODES = ("text/plain", "application/json")
+MEDIA_TYPES = ("text/plain", "application/json")
 """The media types that the server accepts and sends."""
-STATES = {
+TASK_STATE_BY_STATUS = {
     RunStatus.PENDING: "TASK_STATE_SUBMITTED",
     RunStatus.IN_PROGRESS: "TASK_STATE_WORKING",
     RunStatus.COMPLETED: "TASK_STATE_COMPLETED",
@@ -29,11 +29,11 @@ STATES = {
     RunStatus.CANCELLED: "TASK_STATE_CANCELED",
 }
 """The task state for each run status. ``AWAITING`` is missing, because `status_of` decides it by the open requests."""
-_FACTS = ("waitingOn", "spending", "timeoutAt")
+_STATUS_DATA_FIELDS = ("waitingOn", "spending", "timeoutAt")
 """The fields of `state_of` that are copied to the data part of a status message."""
 
 
-def card_of(infos: Iterable[WorkflowInfo], name: str, url: str) -> dict[str, Any]:
+def agent_card(infos: Iterable[WorkflowInfo], name: str, url: str) -> dict[str, Any]:
     """Return the card of the agent at `url`, with one skill for each workflow."""
     skills = [
         {
@@ -52,8 +52,8 @@ def card_of(infos: Iterable[WorkflowInfo], name: str, url: str) -> dict[str, Any
         "capabilities": {"streaming": True, "pushNotifications": False},
         "securitySchemes": {"token": {"httpAuthSecurityScheme": {"scheme": "Bearer"}}},
         "securityRequirements": [{"schemes": {"token": {"list": []}}}],
-        "defaultInputModes": list(MODES),
-        "defaultOutputModes": list(MODES),
+        "defaultInputModes": list(MEDIA_TYPES),
+        "defaultOutputModes": list(MEDIA_TYPES),
         "skills": skills,
     }
 
@@ -72,7 +72,7 @@ async def task_of(gateway: Gateway, update: Update, *, with_artifacts: bool = Tr
 
 def context_of(update: Update) -> str:
     """Return the id of a run's conversation. For a run that no agent started, this is the run's own id."""
-    return update.read().labels.get(CONTEXT, update.run_id)
+    return update.read().labels.get(CONTEXT_LABEL, update.run_id)
 
 
 async def status_of(gateway: Gateway, update: Update) -> dict[str, Any]:
@@ -83,25 +83,32 @@ async def status_of(gateway: Gateway, update: Update) -> dict[str, Any]:
     """
     timestamp_field = {"timestamp": update.read().to_wire()["updatedAt"]}
     if update.status is RunStatus.COMPLETED:
-        return {**timestamp_field, "state": STATES[update.status]}
+        return {**timestamp_field, "state": TASK_STATE_BY_STATUS[update.status]}
     if update.status.is_final:
-        message = _said(update, [{"text": failure_of(update.read())}])
-        return {**timestamp_field, "state": STATES[update.status], "message": message}
+        message = _agent_message(update, [{"text": failure_of(update.read())}])
+        return {**timestamp_field, "state": TASK_STATE_BY_STATUS[update.status], "message": message}
     run_state = await state_of(gateway, update)
     # Attention requests are for operators, so they come last and do not count as a need for input.
     requests = sorted(run_state.get("requests", ()), key=lambda request: request["kind"] == "attention")
     needs_input = update.status is RunStatus.AWAITING and any(request["kind"] != "attention" for request in requests)
-    task_state = "TASK_STATE_INPUT_REQUIRED" if needs_input else STATES.get(update.status, "TASK_STATE_WORKING")
+    task_state = (
+        "TASK_STATE_INPUT_REQUIRED" if needs_input else TASK_STATE_BY_STATUS.get(update.status, "TASK_STATE_WORKING")
+    )
     text = message_of(run_state)
     parts: list[dict[str, Any]] = [{"text": text}] if text else []
     if requests or "waitingOn" in run_state:
         parts.append(
-            {"data": {"requests": requests, **{name: run_state[name] for name in _FACTS if name in run_state}}}
+            {
+                "data": {
+                    "requests": requests,
+                    **{name: run_state[name] for name in _STATUS_DATA_FIELDS if name in run_state},
+                }
+            }
         )
-    return {**timestamp_field, "state": task_state, **({"message": _said(update, parts)} if parts else {})}
+    return {**timestamp_field, "state": task_state, **({"message": _agent_message(update, parts)} if parts else {})}
 
 
-def _said(update: Update, parts: list[dict[str, Any]]) -> dict[str, Any]:
+def _agent_message(update: Update, parts: list[dict[str, Any]]) -> dict[str, Any]:
     """Return a message from this server about a task. Its id changes with each event of the run."""
     ids = {"messageId": f"{update.run_id}-{update.event}", "taskId": update.run_id, "contextId": context_of(update)}
     return {**ids, "role": "ROLE_AGENT", "parts": parts}

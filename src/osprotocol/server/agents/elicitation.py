@@ -16,9 +16,9 @@ from osprotocol._values.schemas.reader import is_text, plain_schema
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.run_status import text_of
 
-_SHOWN_CHARACTERS = 2_000
+_MAX_MESSAGE_CHARACTERS = 2_000
 """The longest message of a form. A longer request gets no form, and is read in full in the console."""
-_KEPT: dict[str, tuple[str, ...]] = {
+_KEYWORDS_BY_TYPE: dict[str, tuple[str, ...]] = {
     "string": ("enum", "minLength", "maxLength"),
     "integer": ("minimum", "maximum"),
     "number": ("minimum", "maximum"),
@@ -27,7 +27,7 @@ _KEPT: dict[str, tuple[str, ...]] = {
 """The field types that a form supports, each with the JSON Schema keywords that are passed on for it."""
 _FORMATS = ("date", "date-time", "email", "uri")
 """The string formats that a form supports."""
-_APPROVAL = {
+_APPROVAL_FORM_SCHEMA = {
     "type": "object",
     "properties": {
         "decision": {"type": "string", "title": "Decision", "enum": ["approve", "reject"]},
@@ -35,11 +35,11 @@ _APPROVAL = {
     },
     "required": ["decision"],
 }
-_ALONE = "value"
+_SINGLE_FIELD = "value"
 """The name of a form's only field when the answer is not an object."""
 
 
-def key_of(request: Request) -> str:
+def elicitation_key(request: Request) -> str:
     """Return the key under which a client gets a request's elicitation and returns the response.
 
     The key includes `request.seen`, the request's version, so a response to an older version matches nothing.
@@ -47,7 +47,7 @@ def key_of(request: Request) -> str:
     return f"{request.id}/{request.seen}"
 
 
-def asked_with(request: Request, page: str | None) -> str:
+def form_message(request: Request, page: str | None) -> str:
     """Return the message of a form: the request's prompt, and everything that a person needs to decide.
 
     `page` is the request's URL in the console, or None without a console. The message refers to it for what a form
@@ -55,9 +55,9 @@ def asked_with(request: Request, page: str | None) -> str:
     """
     paragraphs = [f"{request.workflow}: {request.prompt}"]
     if request.payload is not None:
-        paragraphs.append(_lines(request.payload))
+        paragraphs.append(_payload_text(request.payload))
     if request.original is not None:
-        paragraphs.append(f"Before approvers changed it:\n{_lines(request.original)}")
+        paragraphs.append(f"Before approvers changed it:\n{_payload_text(request.original)}")
     if request.started_by:
         paragraphs.append(starters_text(request.started_by, "Started by ") + ".")
     if request.message:
@@ -72,7 +72,7 @@ def asked_with(request: Request, page: str | None) -> str:
     return "\n\n".join(paragraphs)
 
 
-def _lines(payload: Any) -> str:
+def _payload_text(payload: Any) -> str:
     """Render a payload as text, with one ``name: value`` line for each field of an object."""
     described = with_documents_described(payload)
     fields = described.items() if isinstance(described, dict) else [("", described)]
@@ -81,36 +81,40 @@ def _lines(payload: Any) -> str:
 
 def form_of(request: Request, page: str | None = None) -> dict[str, Any] | None:
     """Return the parameters of a form elicitation; None if the schema is too complex or the message too long."""
-    message = asked_with(request, page)
-    schema = _APPROVAL if request.kind == "approval" else _flat(request.schema_ or {})
-    if schema is None or len(message) > _SHOWN_CHARACTERS:
+    message = form_message(request, page)
+    schema = _APPROVAL_FORM_SCHEMA if request.kind == "approval" else _form_schema(request.schema_ or {})
+    if schema is None or len(message) > _MAX_MESSAGE_CHARACTERS:
         return None
     return {"mode": "form", "message": message, "requestedSchema": schema}
 
 
 def link_to(request: Request, page: str) -> dict[str, Any]:
     """Return the parameters of a URL elicitation that opens `page`, the request's page in the console."""
-    return {"mode": "url", "message": f"{request.workflow} asks: {request.prompt[:_SHOWN_CHARACTERS]}", "url": page}
+    return {
+        "mode": "url",
+        "message": f"{request.workflow} asks: {request.prompt[:_MAX_MESSAGE_CHARACTERS]}",
+        "url": page,
+    }
 
 
 def value_of(request: Request, content: Mapping[str, Any]) -> Any:
-    """Return the answer to an input request from the `content` of its form, undoing the wrapping of `_flat`."""
+    """Return the answer to an input request from the `content` of its form, undoing the wrapping of `_form_schema`."""
     schema = request.schema_ or {}
-    return dict(content) if plain_schema(schema).get("type") == "object" else content.get(_ALONE)
+    return dict(content) if plain_schema(schema).get("type") == "object" else content.get(_SINGLE_FIELD)
 
 
-def _flat(schema: Mapping[str, Any]) -> dict[str, Any] | None:
+def _form_schema(schema: Mapping[str, Any]) -> dict[str, Any] | None:
     """Convert an answer's JSON Schema to a form's schema; None if a form cannot express it.
 
-    A schema that is not an object is wrapped in an object with the single field `_ALONE`. `plain_schema` follows
+    A schema that is not an object is wrapped in an object with the single field `_SINGLE_FIELD`. `plain_schema` follows
     references, and drops the null alternative of optional types.
     """
     root = plain_schema(schema)
     if root.get("type") != "object":
-        root = {"properties": {_ALONE: {"title": "Answer", **root}}, "required": [_ALONE]}
+        root = {"properties": {_SINGLE_FIELD: {"title": "Answer", **root}}, "required": [_SINGLE_FIELD]}
     fields: dict[str, Any] = {}
     for name, field_schema in root.get("properties", {}).items():
-        field = _field(field_schema, schema)
+        field = _form_field(field_schema, schema)
         if field is None:
             return None
         fields[name] = field
@@ -119,7 +123,7 @@ def _flat(schema: Mapping[str, Any]) -> dict[str, Any] | None:
     return {"type": "object", "properties": fields, "required": list(root.get("required", ()))}
 
 
-def _field(schema: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
+def _form_field(schema: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
     """Convert the schema of one field to a form field; None if it is not a scalar or a multiple choice of strings.
 
     `root` is the whole schema, against which references are resolved.
@@ -130,16 +134,20 @@ def _field(schema: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
         items = plain_schema(schema.get("items", {}), root)
         count_limits = {name: schema[name] for name in ("minItems", "maxItems") if name in schema}
         choices = {"type": "string", "enum": items.get("enum")}
-        return {**labels, **count_limits, "type": "array", "items": choices} if _are_texts(items.get("enum")) else None
+        return (
+            {**labels, **count_limits, "type": "array", "items": choices}
+            if _is_string_list(items.get("enum"))
+            else None
+        )
     # Turn a string constant into a single choice, and drop None from the choices of an optional string.
     if is_text(schema) and (allowed := [schema["const"]] if "const" in schema else schema.get("enum")):
         schema = {**schema, "type": "string", "enum": [choice for choice in allowed if choice is not None]}
-    if schema.get("type") not in _KEPT or ("enum" in schema and not _are_texts(schema["enum"])):
+    if schema.get("type") not in _KEYWORDS_BY_TYPE or ("enum" in schema and not _is_string_list(schema["enum"])):
         return None
     field = {
         **labels,
         "type": schema["type"],
-        **{name: schema[name] for name in _KEPT[schema["type"]] if name in schema},
+        **{name: schema[name] for name in _KEYWORDS_BY_TYPE[schema["type"]] if name in schema},
     }
     if schema.get("format") in _FORMATS:
         field["format"] = schema["format"]
@@ -148,5 +156,5 @@ def _field(schema: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
     return field
 
 
-def _are_texts(choices: Any) -> bool:
+def _is_string_list(choices: Any) -> bool:
     return isinstance(choices, list) and all(isinstance(choice, str) for choice in choices)

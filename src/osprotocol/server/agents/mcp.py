@@ -8,7 +8,8 @@ capabilities that the client declares:
 - Any other client gets the run's state, which says what the run waits for and where people can answer.
 
 A *modern* client (protocol 2026-07-28) gets elicitations as the result of its call, and repeats the call with the
-responses. An older client is asked by a request from the server while its call stays open (`_ask_back`).
+responses. An older client is asked by a request from the server while its call stays open
+(`_elicit_from_older_client`).
 
 `mcp_mount.py` serves this over HTTP, and ``osp mcp`` over standard input and output. `tools.py` defines the tools.
 """
@@ -42,17 +43,24 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.agents.elicitation import form_of, key_of, link_to, value_of
+from osprotocol.server.agents.elicitation import elicitation_key, form_of, link_to, value_of
 from osprotocol.server.agents.gateway import Gateway, find, wait_until
 from osprotocol.server.agents.mcp_back_channel import back_channel_of
 from osprotocol.server.agents.run_status import message_of, state_of, text_of
-from osprotocol.server.agents.tools import MOMENT_S, PATIENCE_S, RUN_TOOLS, is_at_rest, tools_of, workflow_of_tool
+from osprotocol.server.agents.tools import (
+    CALL_TIMEOUT_S,
+    RUN_TOOLS,
+    SHORT_WAIT_S,
+    is_final_or_awaiting,
+    tools_of,
+    workflow_of_tool,
+)
 
 TASKS = "io.modelcontextprotocol/tasks"
 """The id of MCP's tasks extension."""
 STATE_S = 86_400.0
 """How long a ``requestState`` stays valid, which limits the time that a modern client has to return responses."""
-_POLL_MS = 1_000
+_POLL_INTERVAL_MS = 1_000
 """The interval at which clients are advised to poll a task."""
 _INSTRUCTIONS = (
     "Each workflow is a tool that starts a run. A run can wait for people. If a call returns before its run has ended, "
@@ -63,7 +71,7 @@ Context = ServerRequestContext[Any, Any]
 """The SDK's context of one MCP request. Its ``request`` is the HTTP request, or None over standard input."""
 GatewayOf = Callable[[Context], Gateway]
 Asks = dict[str, dict[str, Any]]
-"""The ``elicitation/create`` messages for a client, by the key that `key_of` gives each request."""
+"""The ``elicitation/create`` messages for a client, by the key that `elicitation_key` gives each request."""
 
 
 class TaskParams(types.RequestParams):
@@ -115,7 +123,9 @@ def declared(ctx: Context) -> Declared:
     return Declared(is_modern and TASKS in extensions, form, url, is_modern)
 
 
-def mcp_server(gateway_of: GatewayOf, keys: Sequence[str] | None = None, patience_s: float = PATIENCE_S) -> Server[Any]:
+def mcp_server(
+    gateway_of: GatewayOf, keys: Sequence[str] | None = None, patience_s: float = CALL_TIMEOUT_S
+) -> Server[Any]:
     """Return an MCP server that offers the workflows and their runs. The caller supplies the transport.
 
     Args:
@@ -124,13 +134,13 @@ def mcp_server(gateway_of: GatewayOf, keys: Sequence[str] | None = None, patienc
             means a temporary key that lasts as long as the process.
         patience_s: how long a tool call waits for its run if the client does not support tasks.
     """
-    handlers = _Handlers(gateway_of, patience_s)
+    handlers = _McpHandlers(gateway_of, patience_s)
     server: Server[Any] = Server("osprotocol", version=__version__, instructions=_INSTRUCTIONS)
     server.add_request_handler("tools/list", types.PaginatedRequestParams, handlers.list_tools)
     server.add_request_handler("tools/call", types.CallToolRequestParams, handlers.call_tool)
-    server.add_request_handler("tasks/get", TaskParams, _for_tasks(handlers.get_task))
-    server.add_request_handler("tasks/update", TaskUpdateParams, _for_tasks(handlers.update_task))
-    server.add_request_handler("tasks/cancel", TaskParams, _for_tasks(handlers.cancel_task))
+    server.add_request_handler("tasks/get", TaskParams, _task_handler(handlers.get_task))
+    server.add_request_handler("tasks/update", TaskUpdateParams, _task_handler(handlers.update_task))
+    server.add_request_handler("tasks/cancel", TaskParams, _task_handler(handlers.cancel_task))
     server.extensions[TASKS] = {}
 
     def person_of(ctx: Context) -> str:
@@ -160,14 +170,14 @@ def content(data: dict[str, Any], text: str | None = None, *, is_error: bool = F
     }
 
 
-async def _outcome(gateway: Gateway, update: Update) -> dict[str, Any]:
+async def _final_result(gateway: Gateway, update: Update) -> dict[str, Any]:
     """Return the tool result for a run that has ended. The text is only the run's result or error."""
     state = await state_of(gateway, update)
     is_error = "error" in state
     return content(state, text_of(state["error" if is_error else "result"]), is_error=is_error)
 
 
-def _for_tasks(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> Callable[..., Any]:
+def _task_handler(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> Callable[..., Any]:
     """Wrap a handler of the tasks extension with its checks, and translate its errors into MCP errors.
 
     The client must have declared the extension. Over HTTP, the ``Mcp-Name`` header must match the task id in the body.
@@ -199,12 +209,12 @@ def _called_tool(ctx: Context) -> str | None:
     return decode_header_value(ctx.request.headers.get(MCP_NAME_HEADER))
 
 
-class _Handlers:
+class _McpHandlers:
     """The handlers of the MCP methods, which `mcp_server` registers with the SDK."""
 
     def __init__(self, gateway_of: GatewayOf, patience_s: float) -> None:
         self._gateway_of = gateway_of
-        self._patience_s = patience_s
+        self._call_timeout_s = patience_s
 
     async def list_tools(self, ctx: Context, params: Any) -> dict[str, Any]:
         tools = tools_of(self._gateway_of(ctx), only=_called_tool(ctx))
@@ -220,8 +230,8 @@ class _Handlers:
             tool = RUN_TOOLS.get(params.name)
             if tool is not None:
                 return content(await tool.call(gateway, arguments))
-            # A repeated call carries the run id that `_follow` returned as `requestState`. The SDK has verified that it
-            # was issued for this person and these arguments.
+            # A repeated call carries the run id that `_follow_run` returned as `requestState`. The SDK has verified
+            # that it was issued for this person and these arguments.
             run_id = params.request_state
             if run_id is None:
                 workflow = workflow_of_tool(gateway, params.name)
@@ -231,11 +241,13 @@ class _Handlers:
             responses = {
                 key: response.model_dump(by_alias=True) for key, response in (params.input_responses or {}).items()
             }
-            return await self._follow(ctx, gateway, run_id, responses)
+            return await self._follow_run(ctx, gateway, run_id, responses)
         except OSProtocolError as error:
             return content({"error": str(error)}, str(error), is_error=True)
 
-    async def _follow(self, ctx: Context, gateway: Gateway, run_id: str, responses: dict[str, Any]) -> dict[str, Any]:
+    async def _follow_run(
+        self, ctx: Context, gateway: Gateway, run_id: str, responses: dict[str, Any]
+    ) -> dict[str, Any]:
         """Apply a client's responses, wait for the run, and return the result of the tool call.
 
         - If the run has ended, return its result or error.
@@ -254,13 +266,16 @@ class _Handlers:
             # may come soon.
             def should_stop_waiting(update: Update, opened_ids: set[str] = opened_ids) -> bool:
                 awaited_ids = {wait.request_id for wait in update.read().waiting_on}
-                return is_at_rest(update) and (update.status.is_final or not opened_ids & awaited_ids)
+                return is_final_or_awaiting(update) and (update.status.is_final or not opened_ids & awaited_ids)
 
             update = await wait_until(
-                gateway.engine, run_id, should_stop_waiting, MOMENT_S if capabilities.tasks else self._patience_s
+                gateway.engine,
+                run_id,
+                should_stop_waiting,
+                SHORT_WAIT_S if capabilities.tasks else self._call_timeout_s,
             )
             if update.status.is_final:
-                return await _outcome(gateway, update)
+                return await _final_result(gateway, update)
             elicitations = {
                 key: elicitation
                 for key, elicitation in (await asks_of(gateway, capabilities, update)).items()
@@ -271,11 +286,11 @@ class _Handlers:
             if capabilities.is_modern:
                 return {"resultType": "input_required", "inputRequests": elicitations, "requestState": run_id}
             responses = {
-                key: await _ask_back(ctx, gateway, run_id, key, elicitation["params"])
+                key: await _elicit_from_older_client(ctx, gateway, run_id, key, elicitation["params"])
                 for key, elicitation in elicitations.items()
             }
         if capabilities.tasks:
-            return {"resultType": "task", **_task(update), "status": "working"}
+            return {"resultType": "task", **_task_fields(update), "status": "working"}
         advice = "tell the user what the run waits for; it continues by itself, and get_run shows its result"
         return content({**await state_of(gateway, update), "next": advice})
 
@@ -284,15 +299,15 @@ class _Handlers:
         gateway = self._gateway_of(ctx)
         update = await find(gateway.engine, params.task_id)
         if update.status is RunStatus.CANCELLED:
-            return {**_task(update), "status": "cancelled"}
+            return {**_task_fields(update), "status": "cancelled"}
         if update.status.is_final:
-            return {**_task(update), "status": "completed", "result": await _outcome(gateway, update)}
+            return {**_task_fields(update), "status": "completed", "result": await _final_result(gateway, update)}
         elicitations = await asks_of(gateway, declared(ctx), update)
         status_fields: dict[str, Any] = (
             {"status": "input_required", "inputRequests": elicitations} if elicitations else {"status": "working"}
         )
         message = message_of(await state_of(gateway, update))
-        return {**_task(update), **status_fields, **({"statusMessage": redact_text(message)} if message else {})}
+        return {**_task_fields(update), **status_fields, **({"statusMessage": redact_text(message)} if message else {})}
 
     async def update_task(self, ctx: Context, params: TaskUpdateParams) -> dict[str, Any]:
         gateway = self._gateway_of(ctx)
@@ -310,11 +325,11 @@ class _Handlers:
         return {}
 
 
-def _task(update: Update) -> dict[str, Any]:
+def _task_fields(update: Update) -> dict[str, Any]:
     """Return the fields that every task object has. The caller adds the status."""
     run = update.read().to_wire()
     fields = {"taskId": run["id"], "createdAt": run["createdAt"], "lastUpdatedAt": run["updatedAt"]}
-    return {**fields, "ttlMs": None, "pollIntervalMs": _POLL_MS}
+    return {**fields, "ttlMs": None, "pollIntervalMs": _POLL_INTERVAL_MS}
 
 
 # --------------------------------------------------------------------------------------------------------- questions
@@ -323,7 +338,7 @@ def _task(update: Update) -> dict[str, Any]:
 async def asks_of(gateway: Gateway, capabilities: Declared, update: Update) -> Asks:
     """Return the elicitations for those of a run's open requests that this client and person can answer."""
     params_by_key = {
-        key_of(request): await _ask_of(gateway, capabilities, request)
+        elicitation_key(request): await _elicitation_for(gateway, capabilities, request)
         for request in await open_requests(gateway.engine, update)
     }
     return {
@@ -333,7 +348,7 @@ async def asks_of(gateway: Gateway, capabilities: Declared, update: Update) -> A
     }
 
 
-async def _ask_of(gateway: Gateway, capabilities: Declared, request: Request) -> dict[str, Any] | None:
+async def _elicitation_for(gateway: Gateway, capabilities: Declared, request: Request) -> dict[str, Any] | None:
     """Return the parameters of a request's elicitation: a form if possible, and otherwise a link to the console.
 
     A form requires that the request accepts answers through MCP. Returns None if the person may not answer, or if
@@ -349,8 +364,8 @@ async def _ask_of(gateway: Gateway, capabilities: Declared, request: Request) ->
 async def take_answers(gateway: Gateway, capabilities: Declared, run_id: str, responses: Mapping[str, Any]) -> set[str]:
     """Apply a client's responses to a run's requests. Return the ids of the requests opened in the console instead.
 
-    `responses` is keyed by `key_of`. A response to a request that has closed or changed since is ignored. Otherwise its
-    ``action`` decides:
+    `responses` is keyed by `elicitation_key`. A response to a request that has closed or changed since is ignored.
+    Otherwise its ``action`` decides:
 
     - ``accept`` votes or answers with the form's content. For a link, it only means that the user opened the page.
     - ``decline`` on a form rejects an approval, and leaves an input open.
@@ -363,7 +378,10 @@ async def take_answers(gateway: Gateway, capabilities: Declared, run_id: str, re
     if not responses:
         return opened_ids
     for request in await open_requests(gateway.engine, await gateway.engine.get(run_id)):
-        response, elicitation = responses.get(key_of(request)), await _ask_of(gateway, capabilities, request)
+        response, elicitation = (
+            responses.get(elicitation_key(request)),
+            await _elicitation_for(gateway, capabilities, request),
+        )
         if not isinstance(response, dict) or elicitation is None:
             continue
         raw_content = response.get("content")
@@ -386,7 +404,7 @@ async def take_late_answer(gateway: Gateway, modes: Collection[str], run_id: str
     """Apply an older client's response for which no call is waiting in this process.
 
     The call may have timed out, or may be on another server; see `mcp_back_channel.py`. `modes` are the client's
-    elicitation modes, and `key` is the request's `key_of`.
+    elicitation modes, and `key` is the request's `elicitation_key`.
     """
     capabilities = Declared(tasks=False, form="form" in modes, url="url" in modes, is_modern=False)
     await take_answers(gateway, capabilities, run_id, {key: response})
@@ -404,7 +422,9 @@ def _is_approved(request: Request, is_accepted: bool, entered: Mapping[str, Any]
     return bool(decision == "approve")
 
 
-async def _ask_back(ctx: Context, gateway: Gateway, run_id: str, key: str, elicitation: Mapping[str, Any]) -> Any:
+async def _elicit_from_older_client(
+    ctx: Context, gateway: Gateway, run_id: str, key: str, elicitation: Mapping[str, Any]
+) -> Any:
     """Send an elicitation to an older client while its call is open, and return the response.
 
     Over HTTP this uses the call's back channel, and otherwise the SDK's session. If the client replies with an error,

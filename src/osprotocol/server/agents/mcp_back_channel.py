@@ -7,9 +7,9 @@ with sessions, which live in one process: a restart ends them, and a second serv
 This module puts that state into ids instead, so any server can handle any request:
 
 - The session id, such as ``form.url.RANDOM``, lists the *modes* of elicitation that the client supports.
-- A question's id, ``RANDOM KEY RUN_ID``, names the run, and the request by its `elicitation.key_of`.
+- A question's id, ``RANDOM KEY RUN_ID``, names the run, and the request by its `elicitation.elicitation_key`.
 
-`mcp_mount.py` wraps the MCP server in `BackChannels`, and `mcp.py` calls `BackChannel.ask`.
+`mcp_mount.py` wraps the MCP server in `BackChannelMiddleware`, and `mcp.py` calls `BackChannel.ask`.
 """
 
 from __future__ import annotations
@@ -36,23 +36,23 @@ from osprotocol.server.state import ScopedState
 from osprotocol.server.streaming.frames import HEARTBEAT, MEDIA_TYPE
 from osprotocol.server.streaming.subscription import Subscription
 
-_SESSION = "mcp-session-id"
-_IN_SCOPE = "osprotocol.back_channel"
+_SESSION_HEADER = "mcp-session-id"
+_SCOPE_KEY = "osprotocol.back_channel"
 """The key under which a call's `BackChannel` is stored in the ASGI scope."""
 _MODES = ("form", "url")
-_ANSWER_S = 600.0
+_ANSWER_TIMEOUT_S = 600.0
 """How long a call waits for an answer. A later answer is still applied to the run."""
 _DISMISSED = {"action": "cancel"}
 """The response of a user who closed the form without answering. It also stands for a missing answer."""
 _STREAM_HEADERS = [(b"content-type", MEDIA_TYPE.encode()), (b"x-accel-buffering", b"no")]
 
-Answers = dict[tuple[str, str], asyncio.Future[Any]]
+PendingAnswers = dict[tuple[str, str], asyncio.Future[Any]]
 """The answers that calls in this process are waiting for, by the person's name and the question's id."""
-TakeAnswer = Callable[[ScopedState, Collection[str], str, str, Any], Awaitable[None]]
+LateAnswerHandler = Callable[[ScopedState, Collection[str], str, str, Any], Awaitable[None]]
 """Applies an answer to a run. The arguments are the state, the modes, the run id, the key and the response."""
 
 
-class BackChannels:
+class BackChannelMiddleware:
     """ASGI middleware around the MCP server that gives a `BackChannel` to each call of a client with elicitation.
 
     Args:
@@ -60,10 +60,10 @@ class BackChannels:
         take_late_answer: called with an answer for which no call is waiting in this process.
     """
 
-    def __init__(self, app: ASGIApp, take_late_answer: TakeAnswer) -> None:
+    def __init__(self, app: ASGIApp, take_late_answer: LateAnswerHandler) -> None:
         self._app = app
         self._take_late_answer = take_late_answer
-        self._answers: Answers = {}
+        self._pending_answers: PendingAnswers = {}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle one HTTP request, depending on the JSON-RPC message in its body.
@@ -81,24 +81,28 @@ class BackChannels:
         async def replay_body() -> Message:
             return unread.pop() if unread else await receive()
 
-        modes = [segment for segment in request.headers.get(_SESSION, "").split(".") if segment in _MODES]
+        modes = [segment for segment in request.headers.get(_SESSION_HEADER, "").split(".") if segment in _MODES]
         # Parse the body only if one of the cases below can apply.
-        rpc_message = _message_in(body) if modes or b"initialize" in body else {}
+        rpc_message = _parse_message(body) if modes or b"initialize" in body else {}
         if rpc_message.get("method") == "initialize":
-            send = _with_session(send, _modes_offered(rpc_message))
+            send = _with_session_id(send, _modes_offered(rpc_message))
         elif modes and rpc_message.get("method") == "tools/call" and MEDIA_TYPE in request.headers.get("accept", ""):
-            channel = scope[_IN_SCOPE] = BackChannel(request, send, modes, self._answers)
+            channel = scope[_SCOPE_KEY] = BackChannel(request, send, modes, self._pending_answers)
             send = channel.send_result
         elif modes and "method" not in rpc_message and isinstance(rpc_message.get("id"), str):
             # A JSON-RPC error has no result, and counts as a dismissed form.
-            await self._take(ScopedState(request), modes, rpc_message["id"], rpc_message.get("result", _DISMISSED))
+            await self._deliver_answer(
+                ScopedState(request), modes, rpc_message["id"], rpc_message.get("result", _DISMISSED)
+            )
             await Response(status_code=202)(scope, receive, send)
             return
         await self._app(scope, replay_body, send)
 
-    async def _take(self, state: ScopedState, modes: Collection[str], question_id: str, response: Any) -> None:
+    async def _deliver_answer(
+        self, state: ScopedState, modes: Collection[str], question_id: str, response: Any
+    ) -> None:
         """Hand an answer to the call that waits for it in this process, or else apply it to the run directly."""
-        future = self._answers.get((state.principal.name, question_id))
+        future = self._pending_answers.get((state.principal.name, question_id))
         if future is not None and not future.done():
             future.set_result(response)
         elif len(id_fields := question_id.split(" ", 2)) == 3:
@@ -116,13 +120,13 @@ class BackChannel:
         modes: the modes of elicitation that the client supports.
     """
 
-    def __init__(self, request: Request, send: Send, modes: Collection[str], answers: Answers) -> None:
+    def __init__(self, request: Request, send: Send, modes: Collection[str], answers: PendingAnswers) -> None:
         self.modes = modes
         self._request = request
         self._send = send
-        self._answers = answers
+        self._pending_answers = answers
         self._is_streaming = False
-        self._is_over = False
+        self._is_closed = False
         """Whether the client has disconnected or the subscription was finished, so that nothing more can be asked."""
         self._result = b""
         """The body of the MCP server's response so far, collected to be sent as a single event."""
@@ -145,34 +149,37 @@ class BackChannel:
             NotSignedInError: the person's rights changed during the wait.
         """
         state = ScopedState(self._request)
-        if self._is_over:
+        if self._is_closed:
             return _DISMISSED
         try:
             subscription = await state.hub.subscribe(state.principal, run_id)
         except TooManyRequestsError:
             return _DISMISSED  # The call's result will say where to answer instead.
         question_id = f"{Ids().secret()} {key} {run_id}"
-        answer = self._answers[state.principal.name, question_id] = asyncio.get_running_loop().create_future()
+        answer = self._pending_answers[state.principal.name, question_id] = asyncio.get_running_loop().create_future()
         watchers: list[asyncio.Task[None]] = []
         try:
             wire_params = {**params, "elicitationId": key} if params["mode"] == "url" else params
             await self._send_event(id=question_id, method="elicitation/create", params=wire_params)
-            watchers += map(start_task, (self._while_asked(state, subscription, is_still_open), self._until_gone()))
-            await asyncio.wait((answer, *watchers), timeout=_ANSWER_S, return_when=asyncio.FIRST_COMPLETED)
+            watchers += map(
+                start_task,
+                (self._keep_alive_while_open(state, subscription, is_still_open), self._wait_for_disconnect()),
+            )
+            await asyncio.wait((answer, *watchers), timeout=_ANSWER_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
             if answer.done():
                 return answer.result()
-            # Propagate an error of `_while_asked`, such as a change of rights.
+            # Propagate an error of `_keep_alive_while_open`, such as a change of rights.
             if watchers[0].done():
                 watchers[0].result()
             # Withdraw the question, so that the client can close its form.
             await self._send_event(method="notifications/cancelled", params={"requestId": question_id})
             return _DISMISSED
         finally:
-            del self._answers[state.principal.name, question_id]
+            del self._pending_answers[state.principal.name, question_id]
             state.hub.unsubscribe(subscription)
             await cancel_all(*watchers)
 
-    async def _while_asked(
+    async def _keep_alive_while_open(
         self, state: ScopedState, subscription: Subscription, is_still_open: Callable[[], Awaitable[bool]]
     ) -> None:
         """Send heartbeats until the request no longer needs an answer or the subscription is finished.
@@ -182,19 +189,19 @@ class BackChannel:
         """
         subscription.go_live()
         while await is_still_open():
-            await subscription.next(state.hub.pace.heartbeat_s)
+            await subscription.next(state.hub.intervals.heartbeat_s)
             if await authenticator_of(self._request).current_principal(self._request) != state.principal:
                 raise NotSignedInError("the token or its roles have changed during the call")
             if subscription.finished.is_set():
-                self._is_over = True
+                self._is_closed = True
                 return
             await self._send_chunk(HEARTBEAT)
 
-    async def _until_gone(self) -> None:
+    async def _wait_for_disconnect(self) -> None:
         """Wait until the client disconnects."""
         while (await self._request.receive())["type"] != "http.disconnect":
             pass
-        self._is_over = True
+        self._is_closed = True
 
     async def send_result(self, message: Message) -> None:
         """Forward an ASGI message of the MCP server's response: unchanged, or as the last event of the stream.
@@ -221,10 +228,10 @@ class BackChannel:
 
 def back_channel_of(request: Request | None) -> BackChannel | None:
     """Return a call's back channel; None if the call is not over HTTP, or its client cannot be asked this way."""
-    return None if request is None else request.scope.get(_IN_SCOPE)
+    return None if request is None else request.scope.get(_SCOPE_KEY)
 
 
-def _message_in(body: bytes) -> dict[str, Any]:
+def _parse_message(body: bytes) -> dict[str, Any]:
     """Parse a body as a JSON-RPC message. An invalid body returns an empty dict, and the MCP server reports it."""
     with suppress(UsageError):
         if isinstance(message := parse(body, "body", limit=BODY_BYTES), dict):
@@ -242,7 +249,7 @@ def _modes_offered(initialize: Any) -> list[str]:
     return [mode for mode in _MODES if section.get(mode) is not None] or ["form"]
 
 
-def _with_session(send: Send, modes: Collection[str]) -> Send:
+def _with_session_id(send: Send, modes: Collection[str]) -> Send:
     """Wrap ``send`` so that a successful response gets a session id that lists the modes, if there are any.
 
     The id grants no access, since each request carries its own credentials.
@@ -250,7 +257,7 @@ def _with_session(send: Send, modes: Collection[str]) -> Send:
 
     async def send_with_session(message: Message) -> None:
         if modes and message["type"] == "http.response.start" and message["status"] == 200:
-            MutableHeaders(scope=message)[_SESSION] = ".".join([*modes, Ids().secret()])
+            MutableHeaders(scope=message)[_SESSION_HEADER] = ".".join([*modes, Ids().secret()])
         await send(message)
 
     return send_with_session

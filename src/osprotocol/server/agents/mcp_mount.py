@@ -4,8 +4,8 @@ The MCP SDK is optional and takes most of a second to import, so this module imp
 thread: shortly after startup, or for the first client. `app.py` creates one `McpMount`, calls `preload` at startup, and
 calls `close` at shutdown.
 
-A request passes through the route `answer_client` (authentication), then `BackChannels` (questions to older clients),
-and then the SDK's *session manager*, which is its ASGI handler.
+A request passes through the route `answer_client` (authentication), then `BackChannelMiddleware` (questions to older
+clients), and then the SDK's *session manager*, which is its ASGI handler.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from starlette.types import Receive, Scope, Send
 from osprotocol._foundation.extras import has_extra, require_extra
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol.server.agents.gateway import ServerGateway
-from osprotocol.server.agents.mcp_back_channel import BackChannels
+from osprotocol.server.agents.mcp_back_channel import BackChannelMiddleware
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.state import ScopedState
 
@@ -44,12 +44,12 @@ class McpMount:
     """
 
     def __init__(self, key: Callable[[], Awaitable[bytes]]) -> None:
-        self._key = key
+        self._get_server_key = key
         self._manager: asyncio.Future[StreamableHTTPSessionManager] | None = None
         """The session manager, once it is running. None until the first request."""
         self._serve_task: asyncio.Task[None] | None = None
         self._preload_task: asyncio.Task[None] | None = None
-        self._back_channels = BackChannels(self._forward, _take_late_answer)
+        self._back_channels = BackChannelMiddleware(self._forward, _take_late_answer)
 
     def preload(self) -> None:
         """Import the SDK shortly, if it is installed, so that the first client does not wait for the import."""
@@ -76,7 +76,7 @@ class McpMount:
         """
         try:
             # In a thread, since importing takes most of a second.
-            instance = await asyncio.to_thread(_new_session_manager, [(await self._key()).decode()])
+            instance = await asyncio.to_thread(_new_session_manager, [(await self._get_server_key()).decode()])
             async with instance.run():
                 manager.set_result(instance)
                 # Nothing sets this event, so the wait lasts until `close` cancels the task.
@@ -94,10 +94,10 @@ class McpMount:
 async def _preload() -> None:
     await asyncio.sleep(_PRELOAD_AFTER_S)
     with suppress(Exception):  # the first client retries the import, and gets the error
-        await asyncio.to_thread(_load)
+        await asyncio.to_thread(_import_mcp_module)
 
 
-def _load() -> Any:
+def _import_mcp_module() -> Any:
     """Import the module of the MCP server, and with it the SDK. Call it in a thread."""
     require_extra("mcp", "the MCP server")
     return import_module("osprotocol.server.agents.mcp")
@@ -105,19 +105,19 @@ def _load() -> Any:
 
 async def _take_late_answer(state: ScopedState, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
     """Call `take_late_answer` of `mcp.py`, which may not be imported yet."""
-    mcp = await asyncio.to_thread(_load)
+    mcp = await asyncio.to_thread(_import_mcp_module)
     await mcp.take_late_answer(ServerGateway(state, "mcp"), modes, run_id, key, response)
 
 
 def _new_session_manager(keys: list[str]) -> StreamableHTTPSessionManager:
     """Import the SDK, and return a stateless session manager for a new MCP server. Call it in a thread."""
-    mcp = _load()
+    mcp = _import_mcp_module()
     manager_class: Any = import_module("mcp.server.streamable_http_manager").StreamableHTTPSessionManager
 
     def gateway_of(ctx: Any) -> ServerGateway:
         return ServerGateway(ScopedState(ctx.request), "mcp")
 
-    # `BackChannels` relies on plain JSON responses, which it turns into streams when necessary.
+    # `BackChannelMiddleware` relies on plain JSON responses, which it turns into streams when necessary.
     instance: StreamableHTTPSessionManager = manager_class(
         mcp.mcp_server(gateway_of, keys), json_response=True, stateless=True
     )

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any
 
 from osprotocol._client.attend import open_requests
-from osprotocol._text.status import awaited, ending, with_reason
+from osprotocol._text.status import describe_wait, ending, with_reason
 from osprotocol._values.attachments import attachments_in
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Update
@@ -104,7 +104,7 @@ async def state_of(gateway: Gateway, update: Update) -> dict[str, Any]:
     # A wait for a message counts as another wait, even if it has a request id.
     other_waits = [wait for wait in run.waiting_on if wait.request_id is None or wait.kind == "message"]
     if other_waits or run.stuck:
-        state["waitsFor"] = [*map(awaited, other_waits), *([run.stuck] if run.stuck else [])]
+        state["waitsFor"] = [*map(describe_wait, other_waits), *([run.stuck] if run.stuck else [])]
     if other_waits:
         state["waitingOn"] = [
             wait.model_dump(mode="json", by_alias=True, exclude_defaults=True) for wait in other_waits

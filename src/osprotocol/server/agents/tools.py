@@ -15,7 +15,7 @@ from typing import Any
 
 from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._lifecycle.schema import problems_in
-from osprotocol._text.refusals import is_refusal
+from osprotocol._text.refusals import sounds_like_no
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.run import RunStatus
@@ -23,16 +23,21 @@ from osprotocol.server.agents.gateway import Gateway, wait_until
 from osprotocol.server.agents.run_status import STATE_SCHEMA, state_of
 from osprotocol.server.auth.permissions import Permission
 
-PATIENCE_S = 20.0
+CALL_TIMEOUT_S = 20.0
 """How long a call waits for a run. It stays below the timeouts of clients (60 s) and of the server (30 s)."""
-MOMENT_S = 0.5
+SHORT_WAIT_S = 0.5
 """How long a call waits for a run when the client can poll for the outcome afterwards."""
-_LISTED = 20
-_NAME_CHARACTERS = 64
-_NOTHING = {"type": "object", "properties": {}}
+_MAX_LISTED_RUNS = 20
+_MAX_TOOL_NAME_CHARACTERS = 64
+_NO_INPUT_SCHEMA = {"type": "object", "properties": {}}
 """The input schema of a workflow that takes no input."""
-_RUN = {"type": "string", "description": "Id of the run."}
-_SECONDS = {"type": "integer", "minimum": 0, "maximum": int(PATIENCE_S), "description": "How long to wait for news."}
+_RUN_ID_SCHEMA = {"type": "string", "description": "Id of the run."}
+_WAIT_SCHEMA = {
+    "type": "integer",
+    "minimum": 0,
+    "maximum": int(CALL_TIMEOUT_S),
+    "description": "How long to wait for news.",
+}
 _RUNS_SCHEMA = {
     "type": "object",
     "properties": {
@@ -52,22 +57,22 @@ class RunTool:
     Attributes:
         name: the name by which a model calls the tool.
         description: tells the model what the tool does.
-        `needs`: the permission that a person needs to see the tool listed. The gateway checks each action again.
+        `permission`: the permission that a person needs to see the tool listed. The gateway checks each action again.
         properties: the JSON Schema of each argument, by name.
-        `act`: the function that runs the tool with validated arguments.
+        `handler`: the function that runs the tool with validated arguments.
         required: the names of the arguments that cannot be left out.
-        `only_reads`: whether the tool changes nothing.
-        `output`: the JSON Schema of the tool's result.
+        `is_read_only`: whether the tool changes nothing.
+        `output_schema`: the JSON Schema of the tool's result.
     """
 
     name: str
     description: str
-    needs: Permission
+    permission: Permission
     properties: dict[str, Any]
-    act: Callable[[Gateway, Arguments], Awaitable[Any]]
+    handler: Callable[[Gateway, Arguments], Awaitable[Any]]
     required: tuple[str, ...] = ()
-    only_reads: bool = False
-    output: dict[str, Any] = field(default_factory=lambda: STATE_SCHEMA)
+    is_read_only: bool = False
+    output_schema: dict[str, Any] = field(default_factory=lambda: STATE_SCHEMA)
 
     @property
     def schema(self) -> dict[str, Any]:
@@ -77,8 +82,8 @@ class RunTool:
 
     def shown(self) -> dict[str, Any]:
         """Return the tool's entry in the result of ``tools/list``."""
-        hints = {"readOnlyHint": self.only_reads, "destructiveHint": self.name == "cancel_run"}
-        schemas = {"inputSchema": self.schema, "outputSchema": self.output}
+        hints = {"readOnlyHint": self.is_read_only, "destructiveHint": self.name == "cancel_run"}
+        schemas = {"inputSchema": self.schema, "outputSchema": self.output_schema}
         return {"name": self.name, "description": self.description, **schemas, "annotations": hints}
 
     async def call(self, gateway: Gateway, given: Arguments) -> Any:
@@ -90,13 +95,13 @@ class RunTool:
         problems = problems_in(dict(given), self.schema)
         if problems:
             raise InvalidValueError(f"input of tool {self.name!r}", problems)
-        return await self.act(gateway, given)
+        return await self.handler(gateway, given)
 
 
 async def _list_runs(gateway: Gateway, given: Arguments) -> Any:
     status = (RunStatus(given["status"]),) if "status" in given else ()
     run_filter = Filter(status=status, workflow=given.get("workflow"), text=given.get("text"))
-    page = await gateway.engine.list_runs(run_filter, _LISTED, None)
+    page = await gateway.engine.list_runs(run_filter, _MAX_LISTED_RUNS, None)
     runs = [
         {
             "run": run.id,
@@ -114,21 +119,21 @@ async def _get_run(gateway: Gateway, given: Arguments) -> Any:
     """Return a run's state. With ``wait``, first wait that long for the run to end or to await something else."""
     update = await gateway.engine.get(given["run"])
     if given.get("wait") and not update.status.is_final:
-        initial_waits = _rest_of(update)
+        initial_waits = _status_and_waits(update)
 
         def has_moved_on(current: Update) -> bool:
-            return is_at_rest(current) and _rest_of(current) != initial_waits
+            return is_final_or_awaiting(current) and _status_and_waits(current) != initial_waits
 
         update = await wait_until(gateway.engine, update.run_id, has_moved_on, given["wait"])
     return await state_of(gateway, update)
 
 
-def is_at_rest(update: Update) -> bool:
+def is_final_or_awaiting(update: Update) -> bool:
     """Return whether a run has ended, or has the status ``AWAITING``."""
     return update.status.is_final or update.status is RunStatus.AWAITING
 
 
-def _rest_of(update: Update) -> tuple[RunStatus, frozenset[Any]]:
+def _status_and_waits(update: Update) -> tuple[RunStatus, frozenset[Any]]:
     """Return a run's status and waits, for detecting a change.
 
     Steps that wait for a limit are left out, because those waits come and go by themselves.
@@ -142,7 +147,7 @@ async def _answer(gateway: Gateway, given: Arguments) -> Any:
     request = await gateway.engine.find_request(given["request"])
     # An interrupt (an input request from LangGraph) accepts either a vote or a value. If a model sends both, the value
     # wins, unless it is a refusal in words such as "no": the graph would treat that text as true.
-    has_other_answer = "value" in given and not is_refusal(given["value"])
+    has_other_answer = "value" in given and not sounds_like_no(given["value"])
     decides_interrupt = is_interrupt(request) and "decision" in given and not has_other_answer
     if request.kind == "approval" or decides_interrupt:
         if "decision" not in given:
@@ -153,14 +158,14 @@ async def _answer(gateway: Gateway, given: Arguments) -> Any:
         raise InvalidValueError("input of tool 'answer'", (("$.value", f"is missing; this is an {request.kind}"),))
     else:
         await gateway.respond(request, given["value"])
-    return await state_of(gateway, await wait_until(gateway.engine, request.run_id, is_at_rest, MOMENT_S))
+    return await state_of(gateway, await wait_until(gateway.engine, request.run_id, is_final_or_awaiting, SHORT_WAIT_S))
 
 
 async def _cancel_run(gateway: Gateway, given: Arguments) -> Any:
     run_id = (await gateway.engine.get(given["run"])).run_id
     await gateway.cancel(run_id, given.get("reason"))
     return await state_of(
-        gateway, await wait_until(gateway.engine, run_id, lambda current: current.status.is_final, MOMENT_S)
+        gateway, await wait_until(gateway.engine, run_id, lambda current: current.status.is_final, SHORT_WAIT_S)
     )
 
 
@@ -169,7 +174,7 @@ RUN_TOOLS = {
     for tool in (
         RunTool(
             "list_runs",
-            f"List the newest {_LISTED} runs of workflows.",
+            f"List the newest {_MAX_LISTED_RUNS} runs of workflows.",
             Permission.READ,
             {
                 "status": {"type": "string", "enum": [status.value for status in RunStatus]},
@@ -177,17 +182,17 @@ RUN_TOOLS = {
                 "text": {"type": "string", "description": "Only runs with this text in id, title, message or labels."},
             },
             _list_runs,
-            only_reads=True,
-            output=_RUNS_SCHEMA,
+            is_read_only=True,
+            output_schema=_RUNS_SCHEMA,
         ),
         RunTool(
             "get_run",
             "Get the status of a run, its result, and the requests that it waits for.",
             Permission.READ,
-            {"run": _RUN, "wait": _SECONDS},
+            {"run": _RUN_ID_SCHEMA, "wait": _WAIT_SCHEMA},
             _get_run,
             ("run",),
-            only_reads=True,
+            is_read_only=True,
         ),
         RunTool(
             "answer",
@@ -214,7 +219,7 @@ RUN_TOOLS = {
             "cancel_run",
             "Cancel a run.",
             Permission.STEER,
-            {"run": _RUN, "reason": {"type": "string"}},
+            {"run": _RUN_ID_SCHEMA, "reason": {"type": "string"}},
             _cancel_run,
             ("run",),
         ),
@@ -236,11 +241,11 @@ def workflows_by_tool(workflows: tuple[str, ...]) -> Mapping[str, str]:
     """
     workflow_by_tool: dict[str, str] = {}
     for workflow in sorted(workflows):
-        base_name = re.sub(r"[^A-Za-z0-9_-]+", "_", workflow)[:_NAME_CHARACTERS]
+        base_name = re.sub(r"[^A-Za-z0-9_-]+", "_", workflow)[:_MAX_TOOL_NAME_CHARACTERS]
         name, number = base_name, 1
         while name in workflow_by_tool or name in RUN_TOOLS:
             number += 1
-            name = f"{base_name[: _NAME_CHARACTERS - 5]}_{number}"
+            name = f"{base_name[: _MAX_TOOL_NAME_CHARACTERS - 5]}_{number}"
         workflow_by_tool[name] = workflow
     return workflow_by_tool
 
@@ -258,9 +263,9 @@ def tools_of(gateway: Gateway, only: str | None = None) -> list[dict[str, Any]]:
         {
             "name": name,
             "description": info.description or f"Start the workflow {info.name}.",
-            "inputSchema": info.input_schema or _NOTHING,
+            "inputSchema": info.input_schema or _NO_INPUT_SCHEMA,
             "outputSchema": STATE_SCHEMA,
         }
         for name, info in info_by_tool.items()
     ]
-    return [*workflow_tools, *(tool.shown() for tool in RUN_TOOLS.values() if gateway.may(tool.needs))]
+    return [*workflow_tools, *(tool.shown() for tool in RUN_TOOLS.values() if gateway.may(tool.permission))]

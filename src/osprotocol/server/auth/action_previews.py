@@ -29,7 +29,7 @@ K = TypeVar("K")
 """The type of the keys by which the caller names its commands, such as ``"retry"``."""
 
 
-class Verdict(NamedTuple, Generic[K]):
+class PreviewOutcome(NamedTuple, Generic[K]):
     """The outcome of previewing some commands for one run. A command that is in neither field would be accepted.
 
     Attributes:
@@ -56,7 +56,7 @@ class ActionPreviews:
         commands_by_run: Mapping[str, Mapping[K, ControlCommand | Fork]],
         budget: ReadBudget,
         loaded_state: RunState | None = None,
-    ) -> dict[str, Verdict[K]]:
+    ) -> dict[str, PreviewOutcome[K]]:
         """Preview the commands of several runs on one snapshot, and return the outcomes by run id.
 
         Args:
@@ -70,8 +70,8 @@ class ActionPreviews:
             actor = acting.get()
         now, run_ids = self._engine.clock.now(), list(commands_by_run)
 
-        def read(reader: Reader) -> list[Verdict[K]]:
-            def preview_run(run_id: str) -> Verdict[K]:
+        def read(reader: Reader) -> list[PreviewOutcome[K]]:
+            def preview_run(run_id: str) -> PreviewOutcome[K]:
                 preview, commands = PreviewTransaction(reader, now, budget), commands_by_run[run_id]
                 run = (
                     preview.use_state(loaded_state)
@@ -79,31 +79,31 @@ class ActionPreviews:
                     else preview.find(run_id)
                 )
                 if run is None:
-                    return Verdict(dict.fromkeys(commands, "it was deleted"), [])
-                return self._verdict(preview, run, commands, actor)
+                    return PreviewOutcome(dict.fromkeys(commands, "it was deleted"), [])
+                return self._preview_commands(preview, run, commands, actor)
 
             # This works like a loop over the runs, but their queries share round trips to the database.
             return reader.read_all(preview_run, run_ids)
 
         return dict(zip(run_ids, await self._engine.readers.read(read), strict=True)) if run_ids else {}
 
-    def _verdict(
+    def _preview_commands(
         self,
         preview: PreviewTransaction,
         run: RunState,
         commands: Mapping[K, ControlCommand | Fork],
         actor: Acting | None,
-    ) -> Verdict[K]:
-        verdict: Verdict[K] = Verdict({}, [])
+    ) -> PreviewOutcome[K]:
+        verdict: PreviewOutcome[K] = PreviewOutcome({}, [])
         for name, command in commands.items():
             try:
                 if (error := rejection_of(preview, run, command, actor)) is not None:
-                    verdict.obstacles[name] = self._reason(preview, run.id, error)
+                    verdict.obstacles[name] = self._rejection_reason(preview, run.id, error)
             except OverBudgetError:
                 verdict.unchecked.append(name)
         return verdict
 
-    def _reason(self, preview: PreviewTransaction, run_id: str, error: OSProtocolError) -> str:
+    def _rejection_reason(self, preview: PreviewTransaction, run_id: str, error: OSProtocolError) -> str:
         """Return an error as a clause after "because", redacted, and without the ids of hidden runs."""
         match error:
             case InvalidTransitionError() if error.run_id == run_id:

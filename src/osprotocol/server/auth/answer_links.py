@@ -64,13 +64,17 @@ async def _link_principal(request: Request) -> Principal | None:
         NotPermittedError: a script or another site sent the form, or another user has signed in since.
         TooManyRequestsError: this address sent too many invalid links, or the link is used too often.
     """
-    form = None if request.method in csrf.SAFE_METHODS else await request.form(max_files=0, max_fields=csrf.FORM_FIELDS)
+    form = (
+        None
+        if request.method in csrf.SAFE_METHODS
+        else await request.form(max_files=0, max_fields=csrf.MAX_FORM_FIELDS)
+    )
     code = (request.query_params if form is None else form).get(FIELD)
     authenticator = authenticator_of(request)
     if not isinstance(code, str) or not 0 < len(code) <= _MAX_CODE_CHARACTERS:
         return None
     # Behind a single sign-on proxy, every user is signed in already, so links are ignored.
-    if authenticator.company.named_by_proxy(request) is not None:
+    if authenticator.company.proxy_account(request) is not None:
         return None
     if form is not None:
         # Without a session there is no CSRF token, so check where the form came from instead.
@@ -82,7 +86,7 @@ async def _link_principal(request: Request) -> Principal | None:
     request_id: str = request.path_params["request_id"]
     link = await authenticator.services.links.find_answer(code, request_id)
     if link is None:
-        authenticator.rate_limiter.spend("unknown links", authenticator.address(request))
+        authenticator.rate_limiter.spend("unknown links", authenticator.client_address(request))
         return None
     if signed_in is not None and identity(signed_in.name) != identity(link.user.name):
         advice = "open the request again to answer it yourself"

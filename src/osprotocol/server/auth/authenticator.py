@@ -2,7 +2,7 @@
 
 The dependency `permissions.allow` calls `Authenticator.identify` once for each request, which also applies the rate
 limits and the CSRF check. A live stream outlasts that check, and has to end when its token is revoked or its user's
-roles change. So `routes/events.py` checks with `Authenticator.watch` before it sends, and runs
+roles change. So `routes/events.py` checks with `Authenticator.make_rights_check` before it sends, and runs
 `Authenticator.wait_for_rights_change` to end a stream that is idle.
 """
 
@@ -26,8 +26,8 @@ from osprotocol.server.auth.passwords import Passwords
 from osprotocol.server.auth.permissions import Permission, Principal
 from osprotocol.server.auth.rate_limit import RateLimiter, address_of
 from osprotocol.server.auth.sessions import Sessions
-from osprotocol.server.sso.company import Company
-from osprotocol.server.sso.proxy import comes_from, network_of
+from osprotocol.server.sso.proxy import comes_from, parse_network
+from osprotocol.server.sso.single_sign_on import SingleSignOn
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
@@ -53,11 +53,11 @@ class Authenticator:
 
     def __init__(self, settings: ServerSettings, services: Services, throttle: RateLimiter | None = None) -> None:
         self.settings, self.services = settings, services
-        self._key: bytes | None = None
+        self._server_key: bytes | None = None
         self.clock: Clock = services.clock
         self.rate_limiter = throttle or RateLimiter()
         self.passwords = Passwords()
-        self.company = Company(settings, services, self.clock)
+        self.company = SingleSignOn(settings, services, self.clock)
         self._rights_changed = asyncio.Event()
         """Set and replaced whenever this process changes someone's rights."""
         self._version_read: asyncio.Task[str | None] | None = None
@@ -76,11 +76,11 @@ class Authenticator:
             principal = await self._find_principal(request)
         # Only failures count against the address, because valid callers may share an address with an attacker.
         except NotSignedInError:
-            self.rate_limiter.spend("requests with a wrong token", self.address(request))
+            self.rate_limiter.spend("requests with a wrong token", self.client_address(request))
             raise
         if principal is None:
             if self.sessions.cookie_name(request) in request.cookies:
-                self.rate_limiter.spend("requests with a wrong token", self.address(request))
+                self.rate_limiter.spend("requests with a wrong token", self.client_address(request))
             return None
         # Each token has its own limit, while all sessions of a user share one.
         limit_key = principal.via if principal.session is None else principal.name
@@ -121,7 +121,7 @@ class Authenticator:
                 async with asyncio.timeout(interval_s):
                     await change.wait()
 
-    def watch(self, request: Request, principal: Principal) -> Callable[[], Awaitable[bool]]:
+    def make_rights_check(self, request: Request, principal: Principal) -> Callable[[], Awaitable[bool]]:
         """Return a function that a stream calls before it sends, to check that its principal's rights are unchanged.
 
         The stored setting `RIGHTS_VERSION` gets a new value whenever any process changes a user or revokes a token. The
@@ -158,9 +158,9 @@ class Authenticator:
         self._rights_changed.set()
         self._rights_changed = asyncio.Event()
 
-    def address(self, request: Request) -> str:
+    def client_address(self, request: Request) -> str:
         """Return the client address that rate limits use for a request."""
-        is_proxy = comes_from(request, map(network_of, self.settings.proxy_from))
+        is_proxy = comes_from(request, map(parse_network, self.settings.proxy_from))
         return address_of(request.scope, self.settings.public_url is not None, is_proxy=is_proxy)
 
     async def _find_principal(self, request: Request) -> Principal | None:
@@ -170,7 +170,7 @@ class Authenticator:
             NotSignedInError: the request has an ``Authorization`` header without a valid token.
         """
         # An authenticating proxy names the signed-in account with each request. This is None without such a proxy.
-        proxy_account = self.company.named_by_proxy(request)
+        proxy_account = self.company.proxy_account(request)
         authorizations = [
             header
             for header in request.headers.getlist("authorization")
@@ -206,11 +206,11 @@ class Authenticator:
 
     async def server_key(self) -> bytes:
         """Return the server's signing key, creating it on first use. All servers of one database share it."""
-        if self._key is None:
+        if self._server_key is None:
             # With `only_new`, an existing key is kept and returned, so servers that start together agree on one key.
             text = await self.services.settings.set(_SERVER_KEY_SETTING, Ids().secret(), only_new=True)
-            self._key = text.encode()
-        return self._key
+            self._server_key = text.encode()
+        return self._server_key
 
 
 def authenticator_of(request: Request) -> Authenticator:

@@ -17,7 +17,7 @@ from fastapi import Request
 
 from osprotocol.errors import NotPermittedError
 
-FORM_FIELDS = 20_000
+MAX_FORM_FIELDS = 20_000
 """The maximum number of form fields. Starlette caches the form that is parsed here for its token, so this limit also
 applies to the route, and a form with long lists has thousands of fields."""
 FIELD = "csrf"
@@ -47,7 +47,7 @@ async def check_token(request: Request, expected: str) -> None:
     """
     token = request.headers.get(HEADER)
     if token is None and is_form(request.headers.get("content-type", "")):
-        field = (await request.form(max_files=0, max_fields=FORM_FIELDS)).get(FIELD)
+        field = (await request.form(max_files=0, max_fields=MAX_FORM_FIELDS)).get(FIELD)
         token = field if isinstance(field, str) else None
     if token is None or not hmac.compare_digest(token.encode("utf-8", "replace"), expected.encode()):
         problem = "without its token" if token is None else "with the token of another session"

@@ -53,7 +53,7 @@ _PAIR_BURST_UNDER_ATTACK = 3.0
 """The burst size of "pairs" for a user whose "persons" bucket is empty."""
 
 
-class Buckets:
+class TokenBuckets:
     """The token buckets of one limit, by key. All have the same rate and size, and each starts full.
 
     Args:
@@ -69,7 +69,7 @@ class Buckets:
         self.per_s = per_s
         self.burst = burst
         self._now = now
-        self._bound = max_buckets
+        self._max_buckets = max_buckets
         self._spent_by_key: OrderedDict[Hashable, tuple[float, float]] = OrderedDict()
         """For each key, the tokens spent and the time of that count. The least recently used key comes first."""
 
@@ -91,7 +91,7 @@ class Buckets:
         """Take a token, even from an empty bucket. A bucket is never overdrawn by more than one token."""
         self._spent_by_key[key] = (min(self.used(key) + 1, self.burst + 1), self._now())
         self._spent_by_key.move_to_end(key)
-        while len(self._spent_by_key) > self._bound:
+        while len(self._spent_by_key) > self._max_buckets:
             self._spent_by_key.popitem(last=False)
 
     def check(self, key: Hashable, limit_name: str) -> None:
@@ -113,7 +113,7 @@ class RateLimiter:
     """All rate limits of a server. `bound` is the maximum number of buckets for each limit."""
 
     def __init__(self, now: Callable[[], float] = monotonic_s, bound: int = BUCKETS) -> None:
-        self._buckets_by_limit = {limit_name: Buckets(*limit, now, bound) for limit_name, limit in _LIMITS.items()}
+        self._buckets_by_limit = {limit_name: TokenBuckets(*limit, now, bound) for limit_name, limit in _LIMITS.items()}
 
     def bucket_count(self) -> int:
         """Return the number of buckets in memory."""

@@ -68,9 +68,9 @@ def _redact_field(value: Any, fully: bool) -> Any:
     return redact(value, fully=fully) if isinstance(value, dict | list) else value
 
 
-def _hide_marked(model: Wire, value: Any) -> Any:
+def _mask_by_type_metadata(model: Wire, value: Any) -> Any:
     """Mask the declared secrets in a value of `model`, using the type metadata that the model was read with."""
-    return mask_declared_secrets(value, merge_secrets_schemas(None, *model._annexes))
+    return mask_declared_secrets(value, merge_secrets_schemas(None, *model._type_metadata))
 
 
 def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> Event:
@@ -86,8 +86,8 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
         return redact_model(event, fully=False)
     # Mask in four passes: by the stored type metadata, by formats and names, by the types of loaded code, and finally
     # the values whose types are unknown.
-    if event._annexes and isinstance(event.data, dict):
-        values = {name: _hide_marked(event, event.data[name]) for name in VALUE_FIELDS if name in event.data}
+    if event._type_metadata and isinstance(event.data, dict):
+        values = {name: _mask_by_type_metadata(event, event.data[name]) for name in VALUE_FIELDS if name in event.data}
         event = event.model_copy(update={"data": event.data | values})
     redacted = redact_model(event, fully=True)
     if not isinstance(redacted.data, dict):
@@ -100,14 +100,15 @@ def _redact_typed_values(event: Event, data: dict[str, Any], workflow: str | Non
     """Return `data`, the event's partly redacted data, with its value also redacted by the declared type."""
     match event.type, data:
         case "run.started", {"input": value}:
-            # This event is named after the workflow. `_schemas` returns the input schema first, then the result schema.
-            return data | {"input": redact(value, fully=True, schema=_schemas(event.name)[0])}
+            # This event is named after the workflow. `_input_and_result_schemas` returns the input schema first, then
+            # the result schema.
+            return data | {"input": redact(value, fully=True, schema=_input_and_result_schemas(event.name)[0])}
         case "run.continued", {"input": value}:
-            return data | {"input": _redact_if_known(value, workflow, _schemas(workflow)[0])}
+            return data | {"input": _redact_or_mask(value, workflow, _input_and_result_schemas(workflow)[0])}
         case "run.completed", {"result": value} if value is not None:
-            return data | {"result": _redact_if_known(value, workflow, _schemas(workflow)[1])}
+            return data | {"result": _redact_or_mask(value, workflow, _input_and_result_schemas(workflow)[1])}
         case "step.completed" | "child.completed", {"result": value}:
-            return data | {"result": _redact_outcome(value, event.type.partition(".")[0], event.name)}
+            return data | {"result": _redact_operation_result(value, event.type.partition(".")[0], event.name)}
         case "state.published", {"value": value}:
             value = redact(value, fully=True, schema=event.data.get("schema"))
             # Redact the value under its published name, because that name may mark it as secret, as "password" does.
@@ -118,7 +119,7 @@ def _redact_typed_values(event: Event, data: dict[str, Any], workflow: str | Non
             return dict(data)
 
 
-def _redact_if_known(value: Any, workflow: str | None, schema: dict[str, Any] | None) -> Any:
+def _redact_or_mask(value: Any, workflow: str | None, schema: dict[str, Any] | None) -> Any:
     """Redact a value by its schema, or mask it entirely if the workflow's code is not loaded in this process."""
     return redact(value, fully=True, schema=schema) if workflow in known_workflows() else MASK
 
@@ -137,19 +138,19 @@ def _mask_untyped_values(event: Event, data: dict[str, Any]) -> dict[str, Any]:
 
 def redact_result(data: bytes, workflow: str) -> bytes:
     """Return the JSON of a run's result, redacted for a viewer."""
-    return redact_json(data, fully=True, schema=_schemas(workflow)[1])
+    return redact_json(data, fully=True, schema=_input_and_result_schemas(workflow)[1])
 
 
-def _schemas(workflow: str | None) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
+def _input_and_result_schemas(workflow: str | None) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
     """Return the JSON Schemas of a workflow's input and result; both None if its code is not loaded here."""
     definition: Workflow[..., Any] | None = known_workflows().get(workflow or "")
     return (None, None) if definition is None else (definition.parameters.schema, definition.output.schema())
 
 
-def _redact_outcome(result: Any, kind: str, name: str | None) -> Any:
+def _redact_operation_result(result: Any, kind: str, name: str | None) -> Any:
     """Redact a result by its declared type. `kind` is "step" or "child", and `name` the step's or workflow's name."""
     if kind == "child":
-        return redact(result, fully=True, schema=_schemas(name)[1])
+        return redact(result, fully=True, schema=_input_and_result_schemas(name)[1])
     # Several loaded steps may share the name, so apply the result type of each.
     for codec in results_of_steps(name):
         try:
@@ -186,14 +187,16 @@ def redact_request(request: Request, *, fully: bool) -> Request:
         changed["schema_"] = None  # The schema may reveal parts of the payload, and only voters need it.
     if changed:
         redacted = redacted.model_copy(update=changed)
-        redacted._annex = ""  # Drop the type metadata, which may contain redacted keys.
+        redacted._gate_type_metadata = ""  # Drop the type metadata, which may contain redacted keys.
     return redacted
 
 
 def redact_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
     """Return a schedule with its input redacted like the input of its runs."""
-    schedule_input = _hide_marked(schedule, schedule.input) if fully else schedule.input
-    redacted = redact(schedule_input, fully=fully, schema=_schemas(schedule.workflow)[0] if fully else None)
+    schedule_input = _mask_by_type_metadata(schedule, schedule.input) if fully else schedule.input
+    redacted = redact(
+        schedule_input, fully=fully, schema=_input_and_result_schemas(schedule.workflow)[0] if fully else None
+    )
     return schedule.model_copy(update={"input": redacted})
 
 
@@ -216,7 +219,7 @@ class _RedactedUpdate(Update):
         self.may_rewind = update.may_rewind
         self.run_id, self.status, self.event, self.result = update.run_id, update.status, update.event, update.result
         if fully and self.result is not None:
-            schema = _schemas(update.read().workflow)[1]
+            schema = _input_and_result_schemas(update.read().workflow)[1]
             preview_value, large = preview(self.result)
             # A large result is only a placeholder here, so redact the preview inside it.
             if large is not None:
@@ -259,7 +262,7 @@ def redact_any(value: Any, *, fully: bool) -> Any:
         case StepRecord(kind="request", result=dict() as data) if fully:
             return redact_model(value.model_copy(update={"result": _mask_request_values(data)}), fully=True)
         case StepRecord(kind="step" | "child") if fully and value.result is not None:
-            result = _redact_outcome(_hide_marked(value, value.result), value.kind, value.name)
+            result = _redact_operation_result(_mask_by_type_metadata(value, value.result), value.kind, value.name)
             return redact_model(value.model_copy(update={"result": result}), fully=True)
         case RunSnapshot() | LogLine() | StepRecord():
             return redact_model(value, fully=fully)

@@ -4,8 +4,8 @@ A *principal* (the authenticated caller) may be *limited* to certain workflows; 
 *hidden*. A visible run can still reveal hidden ones. It refers to its parent and its children, to what these wait for
 and how they ended, and to the runs that hold the slots of its concurrency limit.
 
-`ScopedEngine` and the live streams pass their data through `Scope`. They decide themselves whether the run as a whole
-is visible, and `redaction.py` masks secrets.
+`ScopedEngine` and the live streams pass their data through `WorkflowScope`. They decide themselves whether the run as a
+whole is visible, and `redaction.py` masks secrets.
 """
 
 from __future__ import annotations
@@ -29,25 +29,25 @@ V = TypeVar("V")
 
 OTHER_WORKFLOW: Final = "another workflow"
 """The text that is shown in place of a hidden workflow's name."""
-_OTHER_ERROR: Final = {"type": "ChildFailedError", "message": HIDDEN_FAILURE}
+_HIDDEN_CHILD_ERROR: Final = {"type": "ChildFailedError", "message": HIDDEN_FAILURE}
 """The error that is shown in place of a hidden child's error."""
-_NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
+_CHILD_EVENT_TYPES: Final = ("child.started", "child.completed")
 """The event types whose name is the child run's workflow."""
-_OF_STARTS: Final = ("step.started", "step.completed", "step.failed")
+_STEP_EVENT_TYPES: Final = ("step.started", "step.completed", "step.failed")
 """The event types of steps. A `ctx.start` is recorded as a step named `START_STEP` plus the started workflow."""
-_FAILURES: Final = ("run.failed", "run.retrying", "run.cancelled")
+_FAILURE_EVENT_TYPES: Final = ("run.failed", "run.retrying", "run.cancelled")
 """The event types whose error may quote a child's error."""
-_OF_THREADS: Final = (THREAD_ABANDONED, THREAD_ENDED)
+_THREAD_EVENT_TYPES: Final = (THREAD_ABANDONED, THREAD_ENDED)
 """The event types about a saga's abandoned threads. Their data may name a step of any descendant run."""
-_WITH_REFERENCES: Final = frozenset((*_FAILURES, *_OF_STARTS, *_OF_THREADS))
+_REFERENCING_EVENT_TYPES: Final = frozenset((*_FAILURE_EVENT_TYPES, *_STEP_EVENT_TYPES, *_THREAD_EVENT_TYPES))
 
 
 def may_reference_other_runs(event_type: str) -> bool:
     """Return whether events of a type can contain data of another run."""
-    return event_type.startswith("child.") or event_type in _WITH_REFERENCES
+    return event_type.startswith("child.") or event_type in _REFERENCING_EVENT_TYPES
 
 
-class Scope:
+class WorkflowScope:
     """Limits data to one principal's workflows. Methods return the same object when there is nothing to remove.
 
     Args:
@@ -87,7 +87,7 @@ class Scope:
         if not self._is_limited or not may_reference_other_runs(event.type):
             return event
         original_data = event.data if isinstance(event.data, dict) else {}
-        name, data = await self._name_and_data(event.type, event.name, original_data)
+        name, data = await self._visible_name_and_data(event.type, event.name, original_data)
         if name is event.name and data is original_data:
             return event
         # Drop `large` too, the reference by which a hidden large value could be loaded.
@@ -97,7 +97,7 @@ class Scope:
         """Filter an event head, which is an event without its possibly large values, in the same way as `event`."""
         if not self._is_limited or not may_reference_other_runs(head.type):
             return head
-        name, data = await self._name_and_data(head.type, head.name, head.data)
+        name, data = await self._visible_name_and_data(head.type, head.name, head.data)
         return head if name is head.name and data is head.data else head._replace(name=name, data=data)
 
     def step(self, step: StepRecord) -> StepRecord:
@@ -107,7 +107,7 @@ class Scope:
         if step.kind != "child" or self._principal.sees(step.name):
             error = self.without_child_errors(step.error)
             return step if error is step.error else step.model_copy(update={"error": error})
-        error = None if step.error is None else ErrorInfo.model_validate(_OTHER_ERROR)
+        error = None if step.error is None else ErrorInfo.model_validate(_HIDDEN_CHILD_ERROR)
         changes = {"name": OTHER_WORKFLOW, "title": None, "result": None, "large": None, "error": error}
         return step.model_copy(update=changes)
 
@@ -138,19 +138,19 @@ class Scope:
             return value
         return value | changes if isinstance(value, dict) else value.model_copy(update=changes)
 
-    async def _name_and_data(
+    async def _visible_name_and_data(
         self, event_type: str, name: str | None, data: dict[str, Any]
     ) -> tuple[str | None, dict[str, Any]]:
         """Return an event's name and data without references to hidden runs; the same objects if there are none."""
-        if event_type in _OF_THREADS:
+        if event_type in _THREAD_EVENT_TYPES:
             return name, {}
-        if event_type in _OF_STARTS:
+        if event_type in _STEP_EVENT_TYPES:
             return (START_STEP + OTHER_WORKFLOW, {}) if self._starts_hidden_run(name) else (name, data)
-        if event_type in _NAMED_AFTER_CHILD and not self._principal.sees(name or ""):
+        if event_type in _CHILD_EVENT_TYPES and not self._principal.sees(name or ""):
             status_fields = {key: data[key] for key in ("status", "startedAt") if key in data}
-            return OTHER_WORKFLOW, status_fields | ({"error": _OTHER_ERROR} if data.get("error") else {})
+            return OTHER_WORKFLOW, status_fields | ({"error": _HIDDEN_CHILD_ERROR} if data.get("error") else {})
         # The remaining event types do not name the other run's workflow, so look it up by the run's id.
-        if event_type not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
+        if event_type not in _CHILD_EVENT_TYPES and "runId" in data and await self._is_hidden(data["runId"]):
             data = {key: value for key, value in data.items() if key != "runId"}
         return name, self._scrub(data)
 

@@ -36,13 +36,13 @@ from osprotocol._engine.views.statistics import count_owned, read_statistics
 from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._engine.views.worker_details import WorkerDetails, owned_run_ids, read_worker_details
-from osprotocol._foundation.ids import check_id, check_run_reference, typed_id
+from osprotocol._foundation.ids import check_id, check_run_reference, normalize_id
 from osprotocol._lifecycle.commands import ControlCommand
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.state import RunState
+from osprotocol._services.incidents.health_snapshot import take_health_snapshot
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import take_survey
 from osprotocol._store.reader import Reader
 from osprotocol._text.outlines import Outline
 from osprotocol._values.large import MAX_INLINE_BYTES, large_value_in
@@ -58,7 +58,7 @@ from osprotocol.errors import (
     ValueNotFoundError,
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
-from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._previews import Holder, bytes_to_inline
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -76,7 +76,7 @@ from osprotocol.server.auth.redaction import (
     redact_result,
     redact_update,
 )
-from osprotocol.server.auth.scope import Scope
+from osprotocol.server.auth.scope import WorkflowScope
 
 T = TypeVar("T", RunSnapshot, Request)
 
@@ -100,9 +100,9 @@ class ScopedEngine:
     def __init__(self, engine: EmbeddedEngine, principal: Principal) -> None:
         self._engine = engine
         self._principal = principal
-        self._fully = sees_redacted(principal)
+        self._is_viewer = sees_redacted(principal)
         """Whether the principal is only a viewer, and so gets full redaction."""
-        self._scope = Scope(engine, principal)
+        self._scope = WorkflowScope(engine, principal)
 
     def __getattr__(self, name: str) -> Any:
         """Forward an attribute to the engine, redacting the results of coroutine methods by their type.
@@ -120,7 +120,7 @@ class ScopedEngine:
             return (
                 await self._visible_update(result)
                 if isinstance(result, Update)
-                else redact_any(result, fully=self._fully)
+                else redact_any(result, fully=self._is_viewer)
             )
 
         return call_and_redact
@@ -139,12 +139,12 @@ class ScopedEngine:
         if isinstance(update, StoredUpdate) and not self._engine.store.is_local:
             await update.preload(self._engine.readers)
         if self._principal.workflows is None:
-            visible: Update = redact_any(update, fully=self._fully)
+            visible: Update = redact_any(update, fully=self._is_viewer)
             return visible
         run = update.read()
         if not self._principal.sees(run.workflow):
             raise RunNotFoundError(requested_id or run.id)
-        return redact_update(update, await self._scope.run(run), fully=self._fully)
+        return redact_update(update, await self._scope.run(run), fully=self._is_viewer)
 
     # ------------------------------------------------------------------ one run
 
@@ -166,7 +166,7 @@ class ScopedEngine:
         visible = await self._visible_update(update, run_id)
         # The listener is registered only once the run is known to be visible. Its updates are not redacted, so a viewer
         # gets none.
-        if listener is not None and not self._fully:
+        if listener is not None and not self._is_viewer:
             visible = await self._visible_update(await self._engine.get(update.run_id, listener))
         return visible
 
@@ -176,7 +176,7 @@ class ScopedEngine:
         Raises:
             RequestNotFoundError: the request does not exist or is hidden from the principal.
         """
-        request_id = check_id(typed_id(request_id), "request id")
+        request_id = check_id(normalize_id(request_id), "request id")
         try:
             request = await self._engine.find_request(request_id)
         except AmbiguousRunIdError:
@@ -184,7 +184,7 @@ class ScopedEngine:
                 raise
         else:
             if self._principal.sees(request.workflow):
-                visible: Request = redact_any(request, fully=self._fully)
+                visible: Request = redact_any(request, fully=self._is_viewer)
                 return visible
         # A hidden request, or an ambiguous id whose error could name hidden runs, is reported as not found. The part of
         # a request's id before the last dash is its run's id.
@@ -194,28 +194,28 @@ class ScopedEngine:
         """Return the JSON of the state that a visible run has published, redacted."""
         run_id = check_run_reference(run_id) if self._principal.workflows is None else (await self.get(run_id)).run_id
         data = await self._engine.state(run_id)
-        return redact_json(data, fully=self._fully)
+        return redact_json(data, fully=self._is_viewer)
 
     def recent_logs(self, run_id: str) -> list[str]:
         """Return a run's recent log lines, scoped and redacted."""
         lines = self._scope.without_child_errors(self._engine.recent_logs(run_id))
-        return [redact_text(line, fully=self._fully) for line in lines]
+        return [redact_text(line, fully=self._is_viewer) for line in lines]
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
         """Return a run's stored log lines, scoped and redacted."""
         lines = self._scope.without_child_errors(await self._engine.logs(run_id, after, limit))
-        return [redact_any(line, fully=self._fully) for line in lines]
+        return [redact_any(line, fully=self._is_viewer) for line in lines]
 
     async def steps(self, run_id: str) -> list[StepRecord]:
         """Return a run's steps, scoped and redacted."""
-        return [redact_any(self._scope.step(step), fully=self._fully) for step in await self._engine.steps(run_id)]
+        return [redact_any(self._scope.step(step), fully=self._is_viewer) for step in await self._engine.steps(run_id)]
 
     async def step_page(self, run_id: str, after: int, limit: int) -> tuple[list[StepRecord], str | None]:
         """Return a page of a visible run's steps, scoped and redacted, and the next cursor (None on the last page)."""
         page = await self._engine.readers.read(
             lambda reader: step_page(reader, self._find_visible(reader, run_id), after, limit)
         )
-        return [redact_any(self._scope.step(step), fully=self._fully) for step in page.items], page.next_cursor
+        return [redact_any(self._scope.step(step), fully=self._is_viewer) for step in page.items], page.next_cursor
 
     async def checkpoints(self, run_id: str, limit: int, position: str | None = None) -> list[ShownCheckpoint]:
         """Return the newest checkpoints of a visible run's steps, or only that of the step at `position`.
@@ -236,13 +236,15 @@ class ScopedEngine:
         """
         workflow = await self._workflow_of(run_id)
         async for event in self._engine.events(run_id, after):
-            yield redact_event(await self._scope.event(event), fully=self._fully, workflow=workflow)
+            yield redact_event(await self._scope.event(event), fully=self._is_viewer, workflow=workflow)
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         """Return a batch of events, scoped and redacted."""
         workflow = await self._workflow_of(run_id)
         events = await self._engine.read_events(run_id, after, limit)
-        return [redact_event(await self._scope.event(event), fully=self._fully, workflow=workflow) for event in events]
+        return [
+            redact_event(await self._scope.event(event), fully=self._is_viewer, workflow=workflow) for event in events
+        ]
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         """Return a batch of event heads (events without their possibly large values), scoped and redacted."""
@@ -252,12 +254,12 @@ class ScopedEngine:
         # There may be thousands of heads, so redact each distinct name only once, and skip data that holds only a start
         # time.
         redacted_by_name = {
-            name: redact_text(name, fully=self._fully) for name in {head.name for head in heads} if name
+            name: redact_text(name, fully=self._is_viewer) for name in {head.name for head in heads} if name
         }
         visible = []
         for head in heads:
             name = redacted_by_name.get(head.name or "")
-            data = redact(head.data, fully=self._fully) if head.data.keys() - {"startedAt"} else head.data
+            data = redact(head.data, fully=self._is_viewer) if head.data.keys() - {"startedAt"} else head.data
             is_same = name is head.name and data is head.data
             visible.append(head if is_same else head._replace(name=name, data=data))
         return visible
@@ -275,15 +277,15 @@ class ScopedEngine:
         A secret may be split across parts, so the consecutive text parts of a step are redacted as one text.
         """
         redactor_by_position: dict[str, StreamRedactor] = {}
-        reader = PartsReader(await self._engine.find(run_id), fully=self._fully)
+        reader = PartsReader(await self._engine.find(run_id), fully=self._is_viewer)
         async with aclosing(self._engine.follow(reader)) as batches:
             async for batch in batches:
-                visible = [redact_model(part, fully=self._fully) for part in batch]
+                visible = [redact_model(part, fully=self._is_viewer) for part in batch]
                 for index, part in enumerate(batch):
                     if part.ended:
                         redactor_by_position.pop(part.key, None)
                     elif isinstance(part.data, str):
-                        text = redactor_by_position.setdefault(part.key, StreamRedactor(fully=self._fully)).add(
+                        text = redactor_by_position.setdefault(part.key, StreamRedactor(fully=self._is_viewer)).add(
                             part.data
                         )
                         visible[index] = visible[index].model_copy(update={"data": text})
@@ -295,18 +297,18 @@ class ScopedEngine:
         run = await self._engine.find((await self.get(run_id)).run_id)
 
         async def convert(event: Event) -> StreamItem:
-            visible = redact_event(await self._scope.event(event), fully=self._fully, workflow=run.workflow)
+            visible = redact_event(await self._scope.event(event), fully=self._is_viewer, workflow=run.workflow)
             return await item_of(cast("Engine", self), visible)
 
-        batches = self._engine.follow(StreamReader(run, after, self._fully))
+        batches = self._engine.follow(StreamReader(run, after, self._is_viewer))
         async with aclosing(as_items(batches, convert)) as item_batches:
             async for items in item_batches:
                 yield items
 
     async def whole(self, holder: Holder) -> Holder:
         """Return an event, step or request with its large value loaded in place of the preview, and redacted."""
-        # `whole_bytes` is 0 if there is no large value, or if the value is over 1 MiB and so stays a preview.
-        if not whole_bytes(holder):
+        # `bytes_to_inline` is 0 if there is no large value, or if the value is over 1 MiB and so stays a preview.
+        if not bytes_to_inline(holder):
             return holder
         loaded = await self._engine.whole(holder)
         if isinstance(loaded, Event):
@@ -314,8 +316,8 @@ class ScopedEngine:
             # If the run was deleted meanwhile, its workflow is unknown, and a viewer gets the whole result masked.
             with suppress(RunNotFoundError):
                 workflow = await self._workflow_of(loaded.run_id)
-            return await asyncio.to_thread(redact_event, loaded, fully=self._fully, workflow=workflow)
-        visible: Holder = await asyncio.to_thread(redact_any, loaded, fully=self._fully)
+            return await asyncio.to_thread(redact_event, loaded, fully=self._is_viewer, workflow=workflow)
+        visible: Holder = await asyncio.to_thread(redact_any, loaded, fully=self._is_viewer)
         return visible
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
@@ -333,7 +335,7 @@ class ScopedEngine:
             raise ValueNotFoundError(run_id, digest)
         large_result = None if update.result is None else large_value_in(update.result)
         is_result = large_result is not None and large_result.digest == digest
-        if self._fully:
+        if self._is_viewer:
             if large_result is None or not is_result or large_result.size > MAX_INLINE_BYTES:
                 advice = "viewers can download only results up to 1 MiB; use the role operator, approver or admin"
                 raise NotPermittedError(self._principal.name, "download this value", advice)
@@ -368,7 +370,7 @@ class ScopedEngine:
         Raises:
             NotPermittedError: the principal is a viewer. Secrets in a file cannot be redacted.
         """
-        if self._fully:
+        if self._is_viewer:
             raise NotPermittedError(self._principal.name, "open files", "use the role operator, approver or admin")
         return await read_file(self._engine, request, digest)
 
@@ -387,7 +389,7 @@ class ScopedEngine:
 
         Only full redaction uses the workflow's schemas, so other roles save the read.
         """
-        if run_id is None or not self._fully:
+        if run_id is None or not self._is_viewer:
             return None
         return (await self._engine.get(run_id)).read().workflow
 
@@ -403,7 +405,7 @@ class ScopedEngine:
             self._principal.check_unlimited("pause or resume a queue")
         elif not self._principal.sees(name):
             raise UnknownWorkflowError(name, tuple(sorted(self._catalog().names)))
-        return redact_model(await self._engine.set_paused(kind, name, paused, reason, by), fully=self._fully)
+        return redact_model(await self._engine.set_paused(kind, name, paused, reason, by), fully=self._is_viewer)
 
     async def snapshots(self, run_ids: Sequence[str]) -> dict[str, RunSnapshot]:
         """Return the snapshots of runs by the ids given, scoped and redacted. Missing and hidden runs are left out."""
@@ -419,7 +421,7 @@ class ScopedEngine:
 
         run_by_id = await self._engine.readers.read(read)
         return {
-            run_id: redact_model(await self._scope.run(run), fully=self._fully) for run_id, run in run_by_id.items()
+            run_id: redact_model(await self._scope.run(run), fully=self._is_viewer) for run_id, run in run_by_id.items()
         }
 
     async def outlines(self, run_ids: Sequence[str]) -> dict[str, Outline]:
@@ -437,7 +439,7 @@ class ScopedEngine:
 
     def _visible_outlines(self, outlines: Sequence[Outline]) -> list[Outline]:
         visible = (outline for outline in outlines if self._principal.sees(outline.workflow))
-        return [outline._replace(title=redact_text(outline.title, fully=self._fully)) for outline in visible]
+        return [outline._replace(title=redact_text(outline.title, fully=self._is_viewer)) for outline in visible]
 
     def _find_visible(self, reader: Reader, run_id: str) -> RunState:
         """Return the stored state of the run with this id or id prefix.
@@ -509,7 +511,7 @@ class ScopedEngine:
     async def schedules(self) -> list[ScheduleInfo]:
         """Return the schedules of the visible workflows, redacted."""
         visible = [schedule for schedule in await self._engine.schedules() if self._principal.sees(schedule.workflow)]
-        return [redact_any(schedule, fully=self._fully) for schedule in visible]
+        return [redact_any(schedule, fully=self._is_viewer) for schedule in visible]
 
     async def schedules_with_details(self) -> list[tuple[ScheduleInfo, ScheduleDetails]]:
         """Return `schedules`, each with its details. A last run of a hidden workflow is left out."""
@@ -520,7 +522,7 @@ class ScopedEngine:
             run = details.last_run
             if run is None or not self._principal.sees(run.workflow):
                 return details._replace(last_run=None)
-            return details._replace(last_run=redact_model(await self._scope.run(run), fully=self._fully))
+            return details._replace(last_run=redact_model(await self._scope.run(run), fully=self._is_viewer))
 
         # A schedule may be deleted between the two reads.
         return [
@@ -533,7 +535,7 @@ class ScopedEngine:
 
     def _visible_queues(self, queues: Sequence[QueueHealth]) -> list[QueueHealth]:
         visible = [queue for queue in queues if self._principal.sees(queue.workflow)]
-        return [redact_model(queue, fully=self._fully) for queue in self._scope.without_child_errors(visible)]
+        return [redact_model(queue, fully=self._is_viewer) for queue in self._scope.without_child_errors(visible)]
 
     async def incidents(self, workflow: str | None = None) -> tuple[list[Incident], list[QueueHealth], int]:
         """Return the visible incidents (redacted), the queue health as in `queues`, and the number of running workers.
@@ -541,10 +543,12 @@ class ScopedEngine:
         `workflow` narrows the report to one workflow; None means all visible workflows.
         """
         workflows = self._principal.workflows if workflow is None else list(filter(self._principal.sees, [workflow]))
-        health = await take_survey(self._engine.database, workflows=workflows)
+        health = await take_health_snapshot(self._engine.database, workflows=workflows)
         queues = self._visible_queues(health.queues)
         incidents = find_incidents(replace(health, queues=queues), is_admin=self._principal.may(Permission.WEBHOOKS))
-        redacted = [replace(incident, detail=redact_text(incident.detail, fully=self._fully)) for incident in incidents]
+        redacted = [
+            replace(incident, detail=redact_text(incident.detail, fully=self._is_viewer)) for incident in incidents
+        ]
         return redacted, queues, len(health.workers or ())
 
     async def statistics(self) -> Statistics:
@@ -585,7 +589,7 @@ class ScopedEngine:
             self._principal.check_unlimited("count the runs of this workflow")
         # `redact` returns the same object if it masks nothing. A count by a secret label could confirm a guess of the
         # secret.
-        if filter.labels and redact(filter.labels, fully=self._fully) is not filter.labels:
+        if filter.labels and redact(filter.labels, fully=self._is_viewer) is not filter.labels:
             raise InvalidOptionError("label", "is a secret, and cannot be used to count runs")
         return self._scoped_filter(filter)
 
@@ -606,9 +610,9 @@ class ScopedEngine:
         scoped = self._scoped_filter(filter)
 
         async def to_visible(run: RunSnapshot) -> RunSnapshot | None:
-            visible = redact_model(await self._scope.run(run), fully=self._fully)
+            visible = redact_model(await self._scope.run(run), fully=self._is_viewer)
             # Omit a run that matches only on redacted text, or a secret could be guessed letter by letter.
-            return visible if visible is run or _matches(visible, filter) else None
+            return visible if visible is run or _still_matches(visible, filter) else None
 
         return await _next_visible_page(
             cursor, lambda page_cursor: self._engine.list_runs(scoped, limit, page_cursor), to_visible
@@ -630,7 +634,7 @@ class ScopedEngine:
 
         async def to_visible(request: Request) -> Request | None:
             is_listed = not is_own_inbox or self._principal.may(permission_to_answer(request.kind))
-            return redact_request(request, fully=self._fully) if is_listed else None
+            return redact_request(request, fully=self._is_viewer) if is_listed else None
 
         return await _next_visible_page(
             cursor, lambda page_cursor: self._engine.requests(scoped, limit, page_cursor), to_visible
@@ -654,7 +658,7 @@ async def _next_visible_page(
     return Page(items=(), next_cursor=cursor)
 
 
-def _matches(run: RunSnapshot, filter: Filter) -> bool:
+def _still_matches(run: RunSnapshot, filter: Filter) -> bool:
     """Return whether a redacted run still matches the labels and the text of a filter."""
     searched_texts = [run.id, run.title, run.workflow, in_words(run.workflow), run.progress.message or ""]
     searched_texts += [*run.labels, *run.labels.values()]

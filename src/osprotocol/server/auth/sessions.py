@@ -48,13 +48,18 @@ class Sessions:
         self._clock = clock
         self._on_close = on_close
         self._port, self._public_port, self._suffix = settings.port, settings.public_port, settings.cookie_suffix
-        self._secure = (settings.public_url or "").lower().startswith("https:")
-        self._cookie: dict[str, Any] = {"path": "/", "secure": self._secure, "httponly": True, "samesite": "strict"}
+        self._is_https = (settings.public_url or "").lower().startswith("https:")
+        self._cookie_attributes: dict[str, Any] = {
+            "path": "/",
+            "secure": self._is_https,
+            "httponly": True,
+            "samesite": "strict",
+        }
         """The attributes of the cookie, which must be the same for setting and deleting it."""
 
     def cookie_name(self, connection: HTTPConnection) -> str:
         """Return the cookie's name. On plain HTTP it includes the port, because all ports of a host share cookies."""
-        if self._secure:
+        if self._is_https:
             # Browsers accept a "__Host-" cookie only over HTTPS and only for this exact host, so a subdomain cannot set
             # it.
             return f"__Host-osp_session{self._suffix}"
@@ -84,12 +89,12 @@ class Sessions:
         await self._end_current(connection)
         secret = await self._services.sessions.open(name, to_datetime(self._clock.now()) + ABSOLUTE)
         max_age = ABSOLUTE // timedelta(seconds=1)
-        response.set_cookie(self.cookie_name(connection), secret, max_age=max_age, **self._cookie)
+        response.set_cookie(self.cookie_name(connection), secret, max_age=max_age, **self._cookie_attributes)
 
     async def close(self, connection: HTTPConnection, response: Response) -> None:
         """Sign out: end the session and its streams, and delete the cookie."""
         await self._end_current(connection)
-        response.delete_cookie(self.cookie_name(connection), **self._cookie)
+        response.delete_cookie(self.cookie_name(connection), **self._cookie_attributes)
 
     async def end(self, session: BrowserSession) -> None:
         """End a session and its streams."""

@@ -20,7 +20,7 @@ from osprotocol._services.background import RetryLaterError
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.markup import break_markup, escape_markdown
 from osprotocol.server.channels.messages import NotificationMessage
-from osprotocol.server.channels.shortening import cut, longest, shortened
+from osprotocol.server.channels.shortening import longest_fitting, shorten_to_fit, truncate
 from osprotocol.server.outbound.proxy import OutgoingProxy
 from osprotocol.server.settings import ChannelSettings
 
@@ -66,12 +66,12 @@ class AppriseSender:
             if "{to}" in self._url:
                 is_known = self._url.partition("://")[0].lower() in plugins
             else:
-                is_known = self._client("", "https://localhost") is not None
+                is_known = self._create_client("", "https://localhost") is not None
         if not is_known:
             advice = "see https://appriseit.com/services for the URL of your service"
             raise InvalidOptionError(settings.source, f"is not a URL that Apprise knows; {advice}")
 
-    def _client(self, to: str, link: str) -> Apprise | None:
+    def _create_client(self, to: str, link: str) -> Apprise | None:
         """Return an Apprise client for the URL with its placeholders filled in; None if Apprise rejects that URL."""
         import apprise
 
@@ -89,7 +89,7 @@ class AppriseSender:
 
         from osprotocol.server.channels.apprise_requests import watch_requests
 
-        client = self._client(to, message.link)
+        client = self._create_client(to, message.link)
         if client is None:
             return "the service does not accept this address"
         # A client is a list of plugin instances, one for each URL that was added. This client has exactly one.
@@ -124,32 +124,37 @@ def _title_and_body(message: NotificationMessage, service: NotifyBase) -> tuple[
     """
     from apprise import OverflowMode
 
-    escape_title, escape_body = _escapes(service)
+    escape_title, escape_body = _escape_functions(service)
     subject = message.subject
     # A limit of 0 means that the service has no titles, and Apprise merges the title into the body. Escaping makes a
     # text longer, so the limit is checked on the escaped subject.
     if (limit := service.title_maxlen) > 0:
-        subject = cut(
-            subject, longest(len(subject), lambda characters: _length(escape_title(cut(subject, characters))) <= limit)
+        subject = truncate(
+            subject,
+            longest_fitting(
+                len(subject), lambda characters: _utf16_length(escape_title(truncate(subject, characters))) <= limit
+            ),
         )
     title = escape_title(subject)
     if service.overflow_mode == OverflowMode.SPLIT:  # the URL asks for several messages
         return title, message.escaped(escape_body).text
-    shortened_message = shortened(message, lambda candidate: _fits(service, title, candidate.escaped(escape_body).text))
+    shortened_message = shorten_to_fit(
+        message, lambda candidate: _fits(service, title, candidate.escaped(escape_body).text)
+    )
     if shortened_message is not None:
         return title, shortened_message.escaped(escape_body).text
 
     def single_line(characters: int) -> str:
-        return f"{escape_body(cut(message.subject, characters))} {message.link}".lstrip()
+        return f"{escape_body(truncate(message.subject, characters))} {message.link}".lstrip()
 
     # The line begins with the subject, so a title in the body would only repeat it.
     title = "" if _has_title_in_body(service) else title
     return title, single_line(
-        longest(len(message.subject), lambda characters: _fits(service, title, single_line(characters)))
+        longest_fitting(len(message.subject), lambda characters: _fits(service, title, single_line(characters)))
     )
 
 
-def _escapes(service: NotifyBase) -> tuple[Callable[[str], str], Callable[[str], str]]:
+def _escape_functions(service: NotifyBase) -> tuple[Callable[[str], str], Callable[[str], str]]:
     """Return the two functions that escape the title and the body, so that the service shows them literally."""
     from apprise import NotifyFormat
 
@@ -177,9 +182,9 @@ def _fits(service: NotifyBase, title: str, body: str) -> bool:
     from apprise.conversion import convert_between
 
     convert = partial(convert_between, NotifyFormat.TEXT, service.resolve_format(NotifyFormat.TEXT))
-    length, line_count = _length(convert(body.rstrip())), body.rstrip().count("\n") + 1
+    length, line_count = _utf16_length(convert(body.rstrip())), body.rstrip().count("\n") + 1
     if title and _has_title_in_body(service):
-        length, line_count = length + _length(convert(title)) + _TITLE_SEPARATOR_CHARACTERS, line_count + 1
+        length, line_count = length + _utf16_length(convert(title)) + _TITLE_SEPARATOR_CHARACTERS, line_count + 1
     # A limit of 0 means no limit. `overflow_buffer` is room in the body that the plugin reserves for its own text.
     has_too_many_lines = 0 < service.body_max_line_count < line_count
     return not has_too_many_lines and not 0 < service.body_maxlen < length + service.overflow_buffer
@@ -190,6 +195,6 @@ def _has_title_in_body(service: NotifyBase) -> bool:
     return bool(service.title_maxlen <= 0 or service.overflow_amalgamate_title)
 
 
-def _length(text: str) -> int:
+def _utf16_length(text: str) -> int:
     """Return the length in UTF-16 code units, as many services count it: an emoji counts as two."""
     return len(text.encode("utf-16-le", "surrogatepass")) // 2

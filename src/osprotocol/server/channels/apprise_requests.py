@@ -23,7 +23,7 @@ from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 
 
 @dataclass
-class Watch:
+class RequestWatch:
     """The state that the HTTP requests of one notification share.
 
     Attributes:
@@ -35,35 +35,35 @@ class Watch:
     wait_us: int = 0
 
 
-_current: ContextVar[Watch | None] = ContextVar("osprotocol_apprise_watch", default=None)
-_original = Session.request
+_current_watch: ContextVar[RequestWatch | None] = ContextVar("osprotocol_apprise_watch", default=None)
+_original_request = Session.request
 
 
-@wraps(_original)
-def _request(self: Session, method: Any, url: Any, *args: Any, **options: Any) -> Response:
+@wraps(_original_request)
+def _patched_request(self: Session, method: Any, url: Any, *args: Any, **options: Any) -> Response:
     """Replace `Session.request`. Outside a `watch_requests` block, only call the original."""
-    watch = _current.get()
+    watch = _current_watch.get()
     if watch is None:
-        return _original(self, method, url, *args, **options)
+        return _original_request(self, method, url, *args, **options)
     if (proxy := proxy_for(watch.proxy, str(url))) is not None:
         options["proxies"] = {"http": proxy, "https": proxy}
-    response = _original(self, method, url, *args, **options)
+    response = _original_request(self, method, url, *args, **options)
     watch.wait_us = retry_after_us(response.headers, SystemClock().now()) or 0
     return response
 
 
-Session.request = _request  # type: ignore[method-assign]
+Session.request = _patched_request  # type: ignore[method-assign]
 
 
 @contextmanager
-def watch_requests(proxy: OutgoingProxy | None) -> Iterator[Watch]:
+def watch_requests(proxy: OutgoingProxy | None) -> Iterator[RequestWatch]:
     """Send the block's HTTP requests through `proxy`, and record their ``Retry-After`` in the yielded object.
 
     This includes the requests in Apprise's own threads, to which Apprise passes the context variables.
     """
-    watch = Watch(proxy)
-    token = _current.set(watch)
+    watch = RequestWatch(proxy)
+    token = _current_watch.set(watch)
     try:
         yield watch
     finally:
-        _current.reset(token)
+        _current_watch.reset(token)

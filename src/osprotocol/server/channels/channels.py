@@ -16,16 +16,16 @@ from osprotocol._foundation.extras import has_extra
 from osprotocol._services.accounts.slack import SLACK
 from osprotocol._services.background import RetryLaterError
 from osprotocol._services.notifications.outbox import MAX_LISTED, Digest
-from osprotocol._services.notifications.recipients import PUSH, Kind
+from osprotocol._services.notifications.recipients import PUSH, ChannelKind
 from osprotocol._store.callback_urls import SECRET_SETTING
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address, ReachTest
 from osprotocol.server.channels.apprise import AppriseSender
-from osprotocol.server.channels.mail import Mail
+from osprotocol.server.channels.mail import MailSender
 from osprotocol.server.channels.messages import NotificationMessage, compose_message, compose_test_message
-from osprotocol.server.channels.slack.api import Slack
+from osprotocol.server.channels.slack.api import SlackClient
 from osprotocol.server.channels.slack.message_sync import MessageSync
-from osprotocol.server.channels.threads import in_thread
+from osprotocol.server.channels.threads import run_in_daemon_thread
 from osprotocol.server.outbound.proxy import OutgoingProxy
 from osprotocol.server.settings import ChannelSettings, SlackSettings
 
@@ -63,19 +63,19 @@ class Channels:
         *,
         proxy: OutgoingProxy | None = None,
     ) -> None:
-        self._services, self._count, self._proxy = services, count, proxy
+        self._services, self._count_try, self._proxy = services, count, proxy
         self.address = ""
-        self.kinds: dict[str, Kind] = {}
+        self.kinds: dict[str, ChannelKind] = {}
         self.message_sync: MessageSync | None = None
-        self._senders: dict[str, Mail | AppriseSender | Slack] = {}
+        self._senders: dict[str, MailSender | AppriseSender | SlackClient] = {}
         for channel_settings in settings:
             self.kinds[channel_settings.name] = channel_settings.kind
             if isinstance(channel_settings, SlackSettings):
-                slack = self._senders[channel_settings.name] = Slack(channel_settings, services.clock.now, proxy)
-                self.message_sync = MessageSync(slack, services, self._link)
+                slack = self._senders[channel_settings.name] = SlackClient(channel_settings, services.clock.now, proxy)
+                self.message_sync = MessageSync(slack, services, self._create_link)
             else:
                 self._senders[channel_settings.name] = (
-                    Mail(channel_settings)
+                    MailSender(channel_settings)
                     if channel_settings.kind == "mail"
                     else AppriseSender(channel_settings, proxy)
                 )
@@ -91,7 +91,7 @@ class Channels:
         # In Slack, a single request gets a message of its own kind, which can have buttons and is kept up to date.
         if is_single_request and self.message_sync is not None and digest.destination.channel == SLACK:
             problem = await self.message_sync.post(digest)
-            self._count(SLACK, problem is None)
+            self._count_try(SLACK, problem is None)
             return problem
         channel = digest.destination.channel
         # A push notification has only one link, so with several items it links to none of the requests.
@@ -100,7 +100,7 @@ class Channels:
         # plain links, which require a sign-in.
         is_shared = self.kinds.get(channel) == "fixed" or (channel == SLACK and not is_single_request)
         person = None if is_shared else digest.person
-        links = [await self._link(person, pending.request.id) for pending in linked_requests]
+        links = [await self._create_link(person, pending.request.id) for pending in linked_requests]
         message = compose_message(digest, self.address, links)
         if digest.destination.channel == PUSH:
             return await self._push(digest.destination.owner, digest.destination.to, message)
@@ -127,12 +127,12 @@ class Channels:
         )
         if result.is_gone:
             await self._services.devices.remove(owner, device_id)
-        self._count(PUSH, result.problem is None)
+        self._count_try(PUSH, result.problem is None)
         if result.problem is not None and result.wait_us and not result.is_gone:
             raise RetryLaterError(result.problem, result.wait_us)
         return None if result.is_gone else result.problem
 
-    async def _link(self, person: str | None, request_id: str) -> str:
+    async def _create_link(self, person: str | None, request_id: str) -> str:
         """Create an answer link to a request for `person`. If `person` is None, return a plain link."""
         code = "" if person is None else f"?code={await self._services.links.create_answer(person, request_id)}"
         return f"{self.address}/requests/{request_id}{code}"
@@ -162,11 +162,11 @@ class Channels:
         sender = self._senders[channel]
         try:
             async with asyncio.timeout(_SEND_TIMEOUT_S):
-                problem = await in_thread(lambda: sender.send(to, message), f"osprotocol-{channel}")
+                problem = await run_in_daemon_thread(lambda: sender.send(to, message), f"osprotocol-{channel}")
         except TimeoutError:
             problem = f"no answer within {_SEND_TIMEOUT_S:g} s"
         except RetryLaterError:
-            self._count(channel, False)
+            self._count_try(channel, False)
             raise
-        self._count(channel, problem is None)
+        self._count_try(channel, problem is None)
         return problem

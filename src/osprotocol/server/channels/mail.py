@@ -2,7 +2,7 @@
 
 A mail channel is configured with an ``smtp://`` or ``smtps://`` URL. Each message gets a connection of its own, which
 is encrypted if the mail server can do so. Encryption is required with ``smtps://`` or port 465, and whenever a password
-goes to another machine. `Channels` calls `Mail.send` in a thread, and the text of a failure is shown to users.
+goes to another machine. `Channels` calls `MailSender.send` in a thread, and the text of a failure is shown to users.
 """
 
 from __future__ import annotations
@@ -30,16 +30,16 @@ from osprotocol.server.settings import ChannelSettings
 
 _TIMEOUT_S: Final = 15.0
 """The timeout for each network operation of the SMTP session, not for the whole session."""
-_EXAMPLE: Final = "use smtps://USER:PASSWORD@HOST?from=ADDRESS"
+_URL_ADVICE: Final = "use smtps://USER:PASSWORD@HOST?from=ADDRESS"
 _POLICY: Final = policy.default.clone(refold_source="none")
-"""Leaves raw headers as they are, so that the subject from `_encoded` is not decoded and folded again."""
+"""Leaves raw headers as they are, so that the subject from `_encode_subject` is not decoded and folded again."""
 _RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
 """Matches a single address, without a display name or an encoded word (``=?utf-8?...?=``, RFC 2047)."""
-_REPLY_CHARACTERS: Final = 200
+_MAX_REPLY_CHARACTERS: Final = 200
 _TLS_PORT: Final = 465
-_CONTINUE: Final = 334
+_SMTP_AUTH_CONTINUE: Final = 334
 """The SMTP reply code with which the server asks for the next part of the credentials."""
-_AUTHENTICATED: Final = 235
+_SMTP_AUTH_SUCCEEDED: Final = 235
 _NO_BASIC_AUTH: Final = re.compile(rb"\b5\.7\.(30|139)\b")
 """The status codes with which Microsoft 365 says that it accepts no passwords."""
 
@@ -48,7 +48,7 @@ class _UnsupportedError(Exception):
     """The mail server lacks a feature that sending requires. The message is worded for users."""
 
 
-class Mail:
+class MailSender:
     """Sends through one mail server.
 
     Args:
@@ -68,23 +68,23 @@ class Mail:
         if host is None or url_parts.path not in ("", "/"):
             raise InvalidOptionError(
                 settings.source,
-                f"is not the URL of a mail server; {_EXAMPLE}, and percent-encode / ? # in the password",
+                f"is not the URL of a mail server; {_URL_ADVICE}, and percent-encode / ? # in the password",
             )
         self._host, self._is_loopback = host, is_loopback(host)
         # Whether the URL demands TLS, even on this machine.
-        self._is_secure = url_parts.scheme.lower() == "smtps" or port == _TLS_PORT
+        self._requires_tls = url_parts.scheme.lower() == "smtps" or port == _TLS_PORT
         self._user, self._password = unquote(url_parts.username or ""), unquote_to_bytes(url_parts.password or "")
         # The standard ports: 587 for submission with a sign-in, 25 for a relay without one.
-        self._port = port or (_TLS_PORT if self._is_secure else 587 if self._user else 25)
+        self._port = port or (_TLS_PORT if self._requires_tls else 587 if self._user else 25)
         # `parse_qsl` would turn the plus sign of an address such as runs+test@example.org into a space.
         query = {
             name: value for name, _, value in (pair.partition("=") for pair in url_parts.query.split("&")) if value
         }
-        # `_sender` is the From header, which may have a display name. `_from` is the bare address in it.
-        self._sender = _sender_in(query["from"]) if "from" in query else self._user
-        self._from = parseaddr(self._sender)[1]
-        if "@" not in self._from or not _is_valid_sender(self._sender) or query.keys() - {"from"}:
-            raise InvalidOptionError(settings.source, f"has no sender; {_EXAMPLE}")
+        # `_from_header` is the From header, which may have a display name. `_from_address` is the bare address in it.
+        self._from_header = _decode_sender(query["from"]) if "from" in query else self._user
+        self._from_address = parseaddr(self._from_header)[1]
+        if "@" not in self._from_address or not _is_valid_sender(self._from_header) or query.keys() - {"from"}:
+            raise InvalidOptionError(settings.source, f"has no sender; {_URL_ADVICE}")
 
     def send(self, to: str, message: NotificationMessage) -> str | None:
         """Send a message to the address `to`, blocking. Return why sending failed, or None on success."""
@@ -94,7 +94,7 @@ class Mail:
         try:
             server = self._connect()
             try:
-                server.send_message(mail, self._from, [to])
+                server.send_message(mail, self._from_address, [to])
             finally:  # an error in QUIT does not change whether the mail was accepted
                 with suppress(smtplib.SMTPException, OSError):
                     server.quit()
@@ -107,9 +107,9 @@ class Mail:
             return f"the mail server rejects the user name or password ({error.smtp_code})"
         except smtplib.SMTPRecipientsRefused as error:
             # `error.recipients` maps the only recipient to the code and the text of the server's reply.
-            return f"the mail server rejects the address ({self._reply(*next(iter(error.recipients.values())))})"
+            return f"the mail server rejects the address ({self._format_reply(*next(iter(error.recipients.values())))})"
         except smtplib.SMTPResponseException as error:
-            return f"the mail server answered {self._reply(error.smtp_code, error.smtp_error)}"
+            return f"the mail server answered {self._format_reply(error.smtp_code, error.smtp_error)}"
         except _UnsupportedError as error:
             return str(error)
         except smtplib.SMTPNotSupportedError:
@@ -118,7 +118,7 @@ class Mail:
             reason = getattr(error, "verify_message", None) or getattr(error, "strerror", None) or type(error).__name__
             return f"no connection to the mail server ({reason})"
 
-    def _reply(self, code: int, text: bytes | str) -> str:
+    def _format_reply(self, code: int, text: bytes | str) -> str:
         """Format an error reply of the mail server as one short line.
 
         The line is redacted, because a reply may quote the password, or the message with its secret links.
@@ -126,7 +126,7 @@ class Mail:
         line = " ".join((text.decode("utf-8", "replace") if isinstance(text, bytes) else text).split())
         if self._password:
             line = line.replace(self._password.decode("utf-8", "replace"), MASK)
-        return f"{code} {escape_invisible(redact_text(line, fully=True))[:_REPLY_CHARACTERS]}".rstrip()
+        return f"{code} {escape_invisible(redact_text(line, fully=True))[:_MAX_REPLY_CHARACTERS]}".rstrip()
 
     def _connect(self) -> smtplib.SMTP:
         """Return a session that is ready to send: encrypted if possible, and signed in if the URL has a user."""
@@ -144,7 +144,7 @@ class Mail:
 
     def _open(self) -> smtplib.SMTP:
         """Open the connection, with TLS from the first byte if the URL demands TLS and the port speaks it."""
-        if self._is_secure:
+        if self._requires_tls:
             try:
                 context = ssl.create_default_context()
                 return smtplib.SMTP_SSL(self._host, self._port, timeout=_TIMEOUT_S, context=context)
@@ -162,9 +162,9 @@ class Mail:
             _UnsupportedError: the server does not offer it, but the URL demands TLS or a password would go to another
                 machine.
         """
-        is_tls_optional = self._is_loopback and not self._is_secure
+        is_tls_optional = self._is_loopback and not self._requires_tls
         if not server.has_extn("starttls"):
-            if self._is_secure or (self._user and not is_tls_optional):
+            if self._requires_tls or (self._user and not is_tls_optional):
                 unsent = "the password" if self._user else "the message"
                 raise _UnsupportedError(f"the mail server offers no encryption, so {unsent} was not sent")
             return
@@ -197,9 +197,9 @@ class Mail:
             raise _UnsupportedError("the mail server offers no sign-in with a password (AUTH PLAIN or LOGIN)")
         code, reply = server.docmd("AUTH", mechanism)
         for answer in answers:
-            if code == _CONTINUE:
+            if code == _SMTP_AUTH_CONTINUE:
                 code, reply = server.docmd(b64encode(answer).decode())
-        if code != _AUTHENTICATED:
+        if code != _SMTP_AUTH_SUCCEEDED:
             raise smtplib.SMTPAuthenticationError(code, reply)
 
     def message(self, to: str, message: NotificationMessage) -> EmailMessage:
@@ -210,12 +210,12 @@ class Mail:
         the same id.
         """
         mail = EmailMessage(_POLICY)
-        mail.set_raw("Subject", _encoded(f"Re: {message.subject}" if message.is_reply else message.subject))
-        mail["From"], mail["To"] = self._sender, to
+        mail.set_raw("Subject", _encode_subject(f"Re: {message.subject}" if message.is_reply else message.subject))
+        mail["From"], mail["To"] = self._from_header, to
         mail["Date"] = format_datetime(to_datetime(message.at))
         # This header tells mail systems not to send automatic replies, such as out-of-office notes (RFC 3834).
         mail["Auto-Submitted"] = "auto-generated"
-        domain = self._from.rpartition("@")[2]
+        domain = self._from_address.rpartition("@")[2]
         thread_root_id = f"<{message.thread}.{_short_hash(to)}@{domain}>"
         if message.thread and not message.is_reply:
             mail["Message-ID"] = thread_root_id
@@ -228,7 +228,7 @@ class Mail:
         return mail
 
 
-def _sender_in(value: str) -> str:
+def _decode_sender(value: str) -> str:
     """Decode the ``from`` parameter of a URL.
 
     A plus sign means a space in the display name, but stays a plus sign in the address: ``My+App<runs+x@example.org>``
@@ -238,7 +238,7 @@ def _sender_in(value: str) -> str:
     return f"{unquote_plus(name)}<{unquote(address[0])}" if address else unquote(value)
 
 
-def _encoded(subject: str) -> str:
+def _encode_subject(subject: str) -> str:
     """Return a raw Subject header that a mail client decodes to exactly this text.
 
     Assigning the subject to an `EmailMessage` is not safe: it would decode anything that looks like an encoded word,

@@ -10,9 +10,9 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_BREAK: Final = "\u200b"
+_ZERO_WIDTH_SPACE: Final = "\u200b"
 """A zero-width space. It is invisible, and no chat reads markup across it."""
-_BREAK_AFTER: Final = re.compile(
+_MARKUP_TRIGGER: Final = re.compile(
     r"""
       (?<![A-Za-z0-9])@(?=\S)               # a mention
     | @(?=\S)(?![a-z][a-z0-9-]*\.[a-z])     # also inside a word, except in an e-mail address
@@ -23,7 +23,7 @@ _BREAK_AFTER: Final = re.compile(
     """,
     re.VERBOSE | re.IGNORECASE,
 )
-"""Matches each character after which `_BREAK` is inserted."""
+"""Matches each character after which `_ZERO_WIDTH_SPACE` is inserted."""
 _MARKDOWN: Final = re.compile(
     r"""
       (?P<url>\bhttps?://[\w./?=&%\#:+-]+)
@@ -42,7 +42,7 @@ _MARKDOWN: Final = re.compile(
 
 def break_markup(text: str) -> str:
     """Insert zero-width spaces, so that the text looks the same but has no mention, tag or labeled link in any chat."""
-    return _BREAK_AFTER.sub(rf"\g<0>{_BREAK}", text)
+    return _MARKUP_TRIGGER.sub(rf"\g<0>{_ZERO_WIDTH_SPACE}", text)
 
 
 def escape_markdown(text: str, *, less_than: str = r"\<") -> str:

@@ -5,7 +5,7 @@ three kinds of items: open requests, results of runs that the recipient started 
 problems such as failed runs. A single item gets a message of its own, and several get a message with lists.
 
 A message has a request's prompt and what approvers changed, but not the whole payload. Pass all text that runs or
-people wrote through `clean`. Instants are microseconds since the epoch.
+people wrote through `sanitize`. Instants are microseconds since the epoch.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.notifications.outbox import MAX_DIGEST_SIZE, MAX_LISTED, Digest, RunResult
-from osprotocol._services.notifications.problems import Problem
+from osprotocol._services.notifications.problems import OperatorProblem
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
 from osprotocol._text.status import ending, note_of, on_expiry, starters_text, tally
@@ -37,9 +37,9 @@ from osprotocol.protocol.request import Request
 _MAX_SUBJECT_CHARACTERS: Final = 100
 _MAX_PROMPT_CHARACTERS: Final = 2_000
 _MAX_CHANGE_CHARACTERS: Final = 900
-_SOON: Final = timedelta(days=6)
+_WEEKDAY_HORIZON: Final = timedelta(days=6)
 """An instant that is less than this far ahead is named by its weekday, and a later one by its date."""
-_PAGE: Final = Markup(
+_HTML_PAGE: Final = Markup(
     '<!doctype html><html><head><meta charset="utf-8"></head><body style="font: 16px/1.5 sans-serif; max-width: 40em">'
     '{}<p><a href="{}" style="display: inline-block; padding: .5em 1em; border-radius: 6px; background: #1f5fbf; '
     'color: #fff; text-decoration: none">{}</a></p><p style="color: #555; font-size: 14px">{}</p></body></html>'
@@ -48,8 +48,8 @@ _PAGE: Final = Markup(
 
 `Markup.format` and `Markup.join` escape their arguments, except those that have an ``__html__`` method.
 """
-_PARAGRAPH: Final = Markup('<p style="white-space: pre-wrap">{}</p>')
-_LINK: Final = Markup('<a href="{}">{}</a>')
+_HTML_PARAGRAPH: Final = Markup('<p style="white-space: pre-wrap">{}</p>')
+_HTML_LINK: Final = Markup('<a href="{}">{}</a>')
 
 
 class Listing(NamedTuple):
@@ -67,14 +67,14 @@ class Listing(NamedTuple):
 
     def __str__(self) -> str:
         lines = [f"- {text}\n  {link}" if link else f"- {text}" for text, link in self.lines]
-        return "\n".join((self.title, *lines, *self.rest))
+        return "\n".join((self.title, *lines, *self.overflow_lines))
 
     def __html__(self) -> Markup:
-        lines = [Markup("- ") + (_LINK.format(link, text) if link else text) for text, link in self.lines]
-        return Markup("\n").join((self.title, *lines, *self.rest))
+        lines = [Markup("- ") + (_HTML_LINK.format(link, text) if link else text) for text, link in self.lines]
+        return Markup("\n").join((self.title, *lines, *self.overflow_lines))
 
     @property
-    def rest(self) -> tuple[str, ...]:
+    def overflow_lines(self) -> tuple[str, ...]:
         """The line about the items that are not listed, if there are any."""
         return (f"- and {self.more:,} more",) if self.more else ()
 
@@ -141,8 +141,8 @@ class NotificationMessage(NamedTuple):
     @property
     def html(self) -> str:
         """The body as an HTML page, with all text escaped."""
-        paragraphs = Markup("").join(map(_PARAGRAPH.format, self.paragraphs))
-        return str(_PAGE.format(paragraphs, self.link, self.button, Markup("<br>").join(self.notes)))
+        paragraphs = Markup("").join(map(_HTML_PARAGRAPH.format, self.paragraphs))
+        return str(_HTML_PAGE.format(paragraphs, self.link, self.button, Markup("<br>").join(self.notes)))
 
 
 def compose_message(digest: Digest, address: str, links: Sequence[str]) -> NotificationMessage:
@@ -173,7 +173,7 @@ def _request_message(digest: Digest, link: str) -> NotificationMessage:
     [(request, workflow, slot, is_reminder)] = digest.requests
     paragraphs: list[Paragraph] = [prompt_of(request)]
     if note := note_of(request):
-        paragraphs.append(clean(note))
+        paragraphs.append(sanitize(note))
     if is_reminder:
         paragraphs.insert(0, "This request still needs your answer.")
     return NotificationMessage(
@@ -181,38 +181,38 @@ def _request_message(digest: Digest, link: str) -> NotificationMessage:
         tuple(paragraphs),
         link,
         "Look and decide" if request.kind == "approval" else "Look and answer",
-        (*notes_on(request, workflow, digest.at), _reason(digest, slot)),
+        (*request_notes(request, workflow, digest.at), _recipient_note(digest, slot)),
         digest.at,
         request.id,
         is_reminder,
     )
 
 
-def notes_on(request: RequestState, workflow: str, now: int) -> tuple[str, ...]:
+def request_notes(request: RequestState, workflow: str, now: int) -> tuple[str, ...]:
     """Return the notes about an open request: who asks, the votes so far, the deadline and any escalation."""
-    asker = f"Asked by the workflow {clean(workflow)}{_started_by(request)}."
-    return asker, *_votes(request), _expiry(request, now), *_escalation(request, now)
+    asker = f"Asked by the workflow {sanitize(workflow)}{_started_by(request)}."
+    return asker, *_vote_notes(request), _expiry_note(request, now), *_escalation_notes(request, now)
 
 
 def _started_by(request: RequestState) -> str:
     """Return a clause such as ", started by Ann"; "" if no person started the request's run."""
-    return clean(starters_text(parse_rules(request.rules).starters, ", started by "))
+    return sanitize(starters_text(parse_rules(request.rules).starters, ", started by "))
 
 
 def subject_of(request: RequestState, now: int) -> str:
     """Return the subject for a request: its prompt in one line, followed by its deadline."""
-    until = "" if request.expires_at is None else f" (until {instant(request.expires_at, now)})"
+    until = "" if request.expires_at is None else f" (until {format_instant(request.expires_at, now)})"
     return _heading(request) + until
 
 
-def _votes(request: RequestState) -> tuple[str, ...]:
+def _vote_notes(request: RequestState) -> tuple[str, ...]:
     """Return the notes on the approvals so far; none unless the request needs several approvals."""
     if request.kind != "approval" or required_approvals_of(request) == 1:
         return ()
     approvals = [response for response in decode(request.responses) if response["approved"]]
-    approver_names = [clean(response["by"]) for response in approvals]
+    approver_names = [sanitize(response["by"]) for response in approvals]
     edit_notes = [
-        f"{clean(response['by'])} changed it, so everyone votes again."
+        f"{sanitize(response['by'])} changed it, so everyone votes again."
         for response in approvals
         if response.get("changed")
     ]
@@ -221,22 +221,23 @@ def _votes(request: RequestState) -> tuple[str, ...]:
     )
 
 
-def _expiry(request: RequestState, now: int) -> str:
+def _expiry_note(request: RequestState, now: int) -> str:
     """Return the note that says what happens if nobody answers."""
     if request.expires_at is None:
         return "There is no deadline. The run waits for an answer."
-    return f"Without an answer by {instant(request.expires_at, now)}, {on_expiry(request.kind, request.auto_approve)}."
+    deadline = format_instant(request.expires_at, now)
+    return f"Without an answer by {deadline}, {on_expiry(request.kind, request.auto_approve)}."
 
 
-def _escalation(request: RequestState, now: int) -> tuple[str, ...]:
+def _escalation_notes(request: RequestState, now: int) -> tuple[str, ...]:
     """Return the note that says from when other people can answer too; none if no escalation is pending."""
     at, others = escalates_at(request.rules), parse_rules(request.rules).escalate_to
     if at is None:
         return ()
-    return (f"From {instant(at, now)} on, {listed([clean(name) for name in others])} can answer too.",)
+    return (f"From {format_instant(at, now)} on, {listed([sanitize(name) for name in others])} can answer too.",)
 
 
-def _reason(digest: Digest, slot: VoterSlot) -> str:
+def _recipient_note(digest: Digest, slot: VoterSlot) -> str:
     """Return the note that says why the recipient gets the message.
 
     `slot` says in whose name the recipient would answer: their own, a group's, or another person's.
@@ -245,9 +246,9 @@ def _reason(digest: Digest, slot: VoterSlot) -> str:
         return "You get this because the request names no approvers."
     # Without a person, the address belongs to a group.
     if digest.person is None or slot.group is not None:
-        return f"You get this because you are in the group {clean(slot.group or slot.name).removeprefix('@')}."
+        return f"You get this because you are in the group {sanitize(slot.group or slot.name).removeprefix('@')}."
     if not slot.is_own(digest.person):
-        return f"You get this because you can answer for {clean(slot.name)}."
+        return f"You get this because you can answer for {sanitize(slot.name)}."
     return "You get this because you are an approver of this request."
 
 
@@ -271,13 +272,12 @@ def _result_message(digest: Digest, address: str) -> NotificationMessage:
 def _result_sentence(result: RunResult) -> str:
     request = result.request
     if request is None:
-        run_name = f"of {clean(result.workflow)}" if result.title is None else f"“{_one_line(result.title)}”"
+        run_name = f"of {sanitize(result.workflow)}" if result.title is None else f"“{_one_line(result.title)}”"
         return f"Your run {run_name} {ending(result.status)}."
     if request.status == "expired":
         return "Expired without a decision."
-    return (
-        f"{request.status.capitalize()} by {listed([clean(response['by']) for response in decode(request.responses)])}."
-    )
+    voters = [sanitize(response["by"]) for response in decode(request.responses)]
+    return f"{request.status.capitalize()} by {listed(voters)}."
 
 
 # ------------------------------------------------------------------------ one problem
@@ -286,9 +286,9 @@ def _result_sentence(result: RunResult) -> str:
 def _problem_message(digest: Digest, address: str) -> NotificationMessage:
     [problem] = digest.problems
     paragraph_texts = (
-        f"{clean(problem.summary)}.",
-        clean(problem.detail)[:_MAX_PROMPT_CHARACTERS],
-        clean(problem.advice),
+        f"{sanitize(problem.summary)}.",
+        sanitize(problem.detail)[:_MAX_PROMPT_CHARACTERS],
+        sanitize(problem.advice),
     )
     paragraphs = tuple(filter(None, paragraph_texts))
     notes = ("You get this because this address subscribes to problems.",)
@@ -354,9 +354,9 @@ def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> Notif
     )
 
 
-def _problem_item(problem: Problem) -> str:
+def _problem_item(problem: OperatorProblem) -> str:
     text = ": ".join(filter(None, map(_one_line, (problem.summary, problem.detail))))
-    return f"{text}. {clean(problem.advice)}" if problem.advice else text
+    return f"{text}. {sanitize(problem.advice)}" if problem.advice else text
 
 
 def _result_item(result: RunResult) -> str:
@@ -373,14 +373,14 @@ def _listing(title: str, lines: Sequence[str], total: int, links: Sequence[str] 
 # ------------------------------------------------------------------------- formatting
 
 
-def clean(text: str) -> str:
+def sanitize(text: str) -> str:
     """Return untrusted text with secrets redacted and invisible characters marked."""
     return mark_invisible(redact_text(text, fully=True))
 
 
 def prompt_of(request: RequestState | Request) -> Prompt:
     """Return the prompt, truncated if necessary, and what approvers have changed since."""
-    text, changed = clean(request.prompt), _change_summary(request)
+    text, changed = sanitize(request.prompt), _change_summary(request)
     text = text if len(text) <= _MAX_PROMPT_CHARACTERS else text[:_MAX_PROMPT_CHARACTERS] + "…"
     return Prompt(text, changed[:_MAX_CHANGE_CHARACTERS] or None)
 
@@ -391,11 +391,11 @@ def _change_summary(request: RequestState | Request) -> str:
     `request` is either the public model or the stored row.
     """
     if isinstance(request, Request):
-        return clean(summary(changes_of(request)))
+        return sanitize(summary(changes_of(request)))
     # In the stored row of an edited approval, `payload` is the original version and `answer` is the edited one.
     if not is_changed(request):
         return ""
-    return clean(
+    return sanitize(
         summary(
             changes_between(
                 decode(request.payload),
@@ -414,12 +414,12 @@ def _heading(request: RequestState) -> str:
 
 def _one_line(text: str) -> str:
     """Clean a text and cut it to one short line, so that nothing in it can end a mail header."""
-    line = " ".join(clean(text).split())
+    line = " ".join(sanitize(text).split())
     return line if len(line) <= _MAX_SUBJECT_CHARACTERS else line[: _MAX_SUBJECT_CHARACTERS - 1] + "…"
 
 
-def instant(at: int, now: int) -> str:
+def format_instant(at: int, now: int) -> str:
     """Format an instant in the server's time zone: ``Tue 14:00 CET`` if it is past or near, else with its date."""
     moment = to_datetime(at).astimezone()
-    day = f"{moment:%a}" if moment - to_datetime(now) < _SOON else f"{moment.day} {moment:%b %Y}"
+    day = f"{moment:%a}" if moment - to_datetime(now) < _WEEKDAY_HORIZON else f"{moment.day} {moment:%b %Y}"
     return f"{day} {moment:%H:%M %Z}"

@@ -13,27 +13,30 @@ from typing import Final
 
 from osprotocol.server.channels.messages import NotificationMessage, Paragraph, Prompt
 
-_MIN_CHARACTERS: Final = 200
+_MIN_PARAGRAPH_CHARACTERS: Final = 200
 """The shortest length to which paragraphs are cut. If that does not fit, the notes are dropped to make room."""
 
 
-def shortened(message: NotificationMessage, fits: Callable[[NotificationMessage], bool]) -> NotificationMessage | None:
+def shorten_to_fit(
+    message: NotificationMessage, fits: Callable[[NotificationMessage], bool]
+) -> NotificationMessage | None:
     """Return the message with its paragraphs cut to the greatest length that fits, without its notes if necessary.
 
-    Return None if even then fewer than `_MIN_CHARACTERS` of a paragraph would fit. The caller then sends a single line.
+    Return None if even then fewer than `_MIN_PARAGRAPH_CHARACTERS` of a paragraph would fit. The caller then sends a
+    single line.
     """
     if fits(message):
         return message
     max_length = max((len(str(paragraph)) for paragraph in message.paragraphs), default=0)
     for variant in (message, message._replace(notes=())):
-        cut_to = partial(_with_paragraphs_cut, variant)
-        fitting_length = longest(max_length, lambda characters: fits(cut_to(characters)))  # noqa: B023 - called at once
-        if fitting_length >= min(_MIN_CHARACTERS, max_length):
+        cut_to = partial(_truncate_paragraphs, variant)
+        fitting_length = longest_fitting(max_length, lambda characters: fits(cut_to(characters)))  # noqa: B023 - called at once
+        if fitting_length >= min(_MIN_PARAGRAPH_CHARACTERS, max_length):
             return cut_to(fitting_length)
     return None
 
 
-def longest(length: int, fits: Callable[[int], bool]) -> int:
+def longest_fitting(length: int, fits: Callable[[int], bool]) -> int:
     """Return the largest number from 0 to `length` for which `fits` is true; -1 if there is none.
 
     This is a binary search, so `fits` must also be true for every smaller number.
@@ -43,29 +46,31 @@ def longest(length: int, fits: Callable[[int], bool]) -> int:
     return bisect_left(range(length + 1), True, key=lambda number: not fits(number)) - 1
 
 
-def cut(text: str, characters: int) -> str:
+def truncate(text: str, characters: int) -> str:
     """Return at most this many characters of a text, ending with an ellipsis if it had more."""
     if len(text) <= characters:
         return text
     return text[: characters - 1].rstrip() + "…" if characters > 0 else ""
 
 
-def _with_paragraphs_cut(message: NotificationMessage, characters: int) -> NotificationMessage:
+def _truncate_paragraphs(message: NotificationMessage, characters: int) -> NotificationMessage:
     """Return the message with each of its paragraphs cut to this many characters."""
-    return message._replace(paragraphs=tuple(_paragraph_cut(paragraph, characters) for paragraph in message.paragraphs))
+    return message._replace(
+        paragraphs=tuple(_truncate_paragraph(paragraph, characters) for paragraph in message.paragraphs)
+    )
 
 
-def _paragraph_cut(paragraph: Paragraph, characters: int) -> Paragraph:
+def _truncate_paragraph(paragraph: Paragraph, characters: int) -> Paragraph:
     """Cut one paragraph to this many characters.
 
     A prompt and its summary of edits each get the full length, so that a long prompt cannot hide an edit. A list loses
     whole items from its end, so that none of its links is cut.
     """
     if isinstance(paragraph, str):
-        return cut(paragraph, characters)
+        return truncate(paragraph, characters)
     if isinstance(paragraph, Prompt):
-        changes = None if paragraph.changes is None else cut(paragraph.changes, characters)
-        return Prompt(cut(paragraph.text, characters), changes)
+        changes = None if paragraph.changes is None else truncate(paragraph.changes, characters)
+        return Prompt(truncate(paragraph.text, characters), changes)
     while paragraph.lines and len(str(paragraph)) > characters:
         paragraph = paragraph._replace(lines=paragraph.lines[:-1], more=paragraph.more + 1)
     return paragraph

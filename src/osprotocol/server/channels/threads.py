@@ -16,7 +16,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-async def in_thread(job: Callable[[], T], name: str) -> T:
+async def run_in_daemon_thread(job: Callable[[], T], name: str) -> T:
     """Call `job` in a new daemon thread with the given name, and return its result or raise its exception.
 
     Cancelling the caller does not stop the thread. The thread's outcome is then discarded.

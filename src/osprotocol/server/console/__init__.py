@@ -11,10 +11,10 @@ from starlette.routing import BaseRoute
 from osprotocol.server.console import static_files
 from osprotocol.server.console.pages import (
     audit,
+    bulk_actions,
     devices,
     find,
     inbox,
-    many,
     pauses,
     reach,
     reassign,
@@ -39,7 +39,7 @@ __all__ = ["error_page", "routes"]
 def routes() -> list[BaseRoute]:
     """Return the routes of all pages and of their static files."""
     modules = (
-        today, inbox, request, run, runs, many, workflows, schedules, workers, find, audit, settings, reach, devices,
-        webhooks, pauses, reassign, slack, sign_in, sso, static_files,
+        today, inbox, request, run, runs, bulk_actions, workflows, schedules, workers, find, audit, settings, reach,
+        devices, webhooks, pauses, reassign, slack, sign_in, sso, static_files,
     )  # fmt: skip
     return [route for module in modules for route in module.router.routes]

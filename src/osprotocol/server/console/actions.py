@@ -47,7 +47,7 @@ def page_actions(run: RunSnapshot) -> tuple[Action, ...]:
     return tuple(action for action, suits in is_suitable.items() if suits)
 
 
-def actions_on(statuses: Sequence[RunStatus]) -> tuple[Action, ...]:
+def actions_for_statuses(statuses: Sequence[RunStatus]) -> tuple[Action, ...]:
     """Return the actions that may apply to runs with any of these statuses; all actions if there are no statuses."""
     return tuple(
         name for name, action in ACTION_BY_NAME.items() if not statuses or set(statuses) & set(action.statuses)

@@ -10,19 +10,19 @@ from contextvars import ContextVar
 
 from fastapi import Request
 
-from osprotocol._text.numbers import Mark, decimal_mark
+from osprotocol._text.numbers import DecimalMark, decimal_mark
 
-_mark: ContextVar[Mark] = ContextVar("decimal_mark", default=None)
+_decimal_mark: ContextVar[DecimalMark] = ContextVar("decimal_mark", default=None)
 
 
-async def note_language(request: Request) -> None:
+async def remember_decimal_mark(request: Request) -> None:
     """Store the decimal mark of the browser's language. `page_router` makes this a dependency of every page.
 
     It must be a coroutine: FastAPI runs a plain function in a thread, where the route would not see the variable.
     """
-    _mark.set(decimal_mark(request.headers.get("accept-language", "")))
+    _decimal_mark.set(decimal_mark(request.headers.get("accept-language", "")))
 
 
-def readers_mark() -> Mark:
+def current_decimal_mark() -> DecimalMark:
     """Return the decimal mark of the browser's first language; None if the language does not determine one."""
-    return _mark.get()
+    return _decimal_mark.get()

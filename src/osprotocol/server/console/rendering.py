@@ -38,7 +38,7 @@ from osprotocol._text.status import (
     try_waits_for_limit,
 )
 from osprotocol._values.redaction import redact
-from osprotocol.errors import OSProtocolError, _prices
+from osprotocol.errors import OSProtocolError, _consequences
 from osprotocol.protocol._queues import pauses_in
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunStatus
@@ -67,7 +67,7 @@ NAVIGATION = (
 
 All of these pages need `Permission.READ`. Other pages are in the user menu.
 """
-_SECTIONS = {"": "/today", "requests": "/inbox"}
+_SECTION_BY_SEGMENT = {"": "/today", "requests": "/inbox"}
 """The menu item to highlight, by the first segment of the path, for pages that are not below their item's path."""
 NOTICES = {
     "paused": "Paused. Running steps finish, and nothing new starts.",
@@ -92,7 +92,7 @@ _THEMES = ("light", "dark")
 THEME_COOKIE = "osp_theme"
 
 
-class Given(dict[str, Any]):
+class FormValues(dict[str, Any]):
     """The values of a query string or a form. A missing key reads as "", where a template would otherwise raise."""
 
     def __missing__(self, key: str) -> str:
@@ -164,7 +164,7 @@ environment.globals.update(
     status_by_activity=STATUS_BY_ACTIVITY,
     approvals_of=approvals_of,
     note_of=note_of,
-    prices=_prices,
+    prices=_consequences,
     on_expiry=on_expiry,
     row_detail_of=row_detail_of,
     labels_of=labels_of,
@@ -213,7 +213,7 @@ async def render(
         # results, which are redacted only for viewers and for people who are not signed in.
         "redacted": lambda value: redact(value, fully=redacts_fully),
         "shown": lambda value: redact(value, fully=True) if redacts_fully else value,
-        "section": _SECTIONS.get(first_segment, f"/{first_segment}"),
+        "section": _SECTION_BY_SEGMENT.get(first_segment, f"/{first_segment}"),
         "theme": theme if theme in _THEMES else None,
         "now": now(request),
         "fragment": "fragment" in request.query_params,
@@ -226,7 +226,7 @@ async def render(
     }
     if principal is not None:
         state = ScopedState(request)
-        context["inbox_count"], context["inbox_text"] = await eligibility.count(state)
+        context["inbox_count"], context["inbox_text"] = await eligibility.inbox_count(state)
         # The page's stream of live updates starts at this cursor, so that it also gets the changes made before it
         # connects.
         context["cursor"] = await state.hub.newest_cursor()

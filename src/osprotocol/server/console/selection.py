@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 from starlette.datastructures import QueryParams
 
 from osprotocol._foundation.clock import from_datetime, to_datetime, to_iso
-from osprotocol._foundation.ids import id_ending, typed_id
+from osprotocol._foundation.ids import normalize_id, parse_id_suffix
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
@@ -45,10 +45,10 @@ PERIODS = {
     "30d": Period(timedelta(days=30), 60, "30 days"),
 }
 _BOUNDS = ("startedAfter", "startedBefore", "endedAfter", "endedBefore")
-"""The parameters that hold an instant. `settled` relies on this order."""
-TIMES = ("since", "ended", *_BOUNDS)
+"""The parameters that hold an instant. `pinned_query` relies on this order."""
+TIME_PARAMETERS = ("since", "ended", *_BOUNDS)
 """The parameters about time. ``since`` is the period in which runs started, and ``ended`` that in which they ended."""
-FIELDS = (
+FILTER_PARAMETERS = (
     "status",
     "workflow",
     "label",
@@ -59,7 +59,7 @@ FIELDS = (
     "children",
     "continued",
     "retrying",
-    *TIMES,
+    *TIME_PARAMETERS,
 )
 """All query parameters that filter runs.
 
@@ -67,10 +67,10 @@ FIELDS = (
 selects only retrying runs. Any non-empty value sets a flag; links write ``children=too``.
 """
 _UNSUCCESSFUL = frozenset((RunStatus.FAILED, RunStatus.CANCELLED))
-_SHORTEST = timedelta(milliseconds=1)
+_ONE_MILLISECOND = timedelta(milliseconds=1)
 
 
-def selected(query: QueryParams, now: datetime) -> Filter:
+def filter_from_query(query: QueryParams, now: datetime) -> Filter:
     """Return the filter that a query string describes.
 
     Two kinds of runs are hidden by default:
@@ -83,12 +83,12 @@ def selected(query: QueryParams, now: datetime) -> Filter:
         InvalidOptionError: a parameter has an invalid value.
     """
     check_one_workflow(query)
-    text_by_name = {name: query.get(name, "").strip() for name in FIELDS}
+    text_by_name = {name: query.get(name, "").strip() for name in FILTER_PARAMETERS}
     run_filter = filter_of(
         [status for status in query.getlist("status") if status] or None,
         text_by_name["workflow"] or None,
         [label for label in query.getlist("label") if label.strip()] or None,  # spaces are part of a label
-        _searched(text_by_name["text"]),
+        _search_text(text_by_name["text"]),
         parent=text_by_name["parent"] or None,
         failure=text_by_name["failure"] or None,
         arguments=text_by_name["arguments"] or None,
@@ -100,10 +100,10 @@ def selected(query: QueryParams, now: datetime) -> Filter:
     # arguments to the last 24 hours, unless the query has a time of its own.
     return replace(
         run_filter,
-        started_after=_moment("startedAfter", text_by_name) or _beginning("since", text_by_name, now),
-        started_before=_moment("startedBefore", text_by_name),
-        ended_after=_moment("endedAfter", text_by_name) or _beginning("ended", text_by_name, now),
-        ended_before=_moment("endedBefore", text_by_name),
+        started_after=_parse_instant("startedAfter", text_by_name) or _period_start("since", text_by_name, now),
+        started_before=_parse_instant("startedBefore", text_by_name),
+        ended_after=_parse_instant("endedAfter", text_by_name) or _period_start("ended", text_by_name, now),
+        ended_before=_parse_instant("endedBefore", text_by_name),
         children=None
         if text_by_name["children"]
         or text_by_name["retrying"]
@@ -116,7 +116,7 @@ def selected(query: QueryParams, now: datetime) -> Filter:
     )._bounded(now)
 
 
-def settled(query: QueryParams, now: datetime, *, ended: bool) -> str:
+def pinned_query(query: QueryParams, now: datetime, *, ended: bool) -> str:
     """Return a query string that is pinned to the present: periods become instants, and later runs are excluded.
 
     A bulk action uses this so that it does not reach runs that start or end while it is under way.
@@ -126,17 +126,19 @@ def settled(query: QueryParams, now: datetime, *, ended: bool) -> str:
         now: the current time.
         ended: whether to exclude the runs that end after `now`, instead of those that start after it.
     """
-    run_filter = selected(query, now)
+    run_filter = filter_from_query(query, now)
     instants = (run_filter.started_after, run_filter.started_before, run_filter.ended_after, run_filter.ended_before)
     bounds = dict(zip(_BOUNDS, instants, strict=True))
     upper_bound = "endedBefore" if ended else "startedBefore"
     # Instants in URLs have only milliseconds. Adding one keeps the runs of the current millisecond in the selection.
-    bounds[upper_bound] = bounds[upper_bound] or now + _SHORTEST
+    bounds[upper_bound] = bounds[upper_bound] or now + _ONE_MILLISECOND
     other_filters = [
-        (name, value) for name, value in query.multi_items() if value and name in FIELDS and name not in TIMES
+        (name, value)
+        for name, value in query.multi_items()
+        if value and name in FILTER_PARAMETERS and name not in TIME_PARAMETERS
     ]
     return urlencode(
-        [*other_filters, *((name, written(moment)) for name, moment in bounds.items() if moment is not None)]
+        [*other_filters, *((name, format_instant(moment)) for name, moment in bounds.items() if moment is not None)]
     )
 
 
@@ -148,19 +150,19 @@ def without(query: QueryParams) -> Callable[[str, str], str]:
 
     def address(name: str, value: str) -> str:
         other_filters = [
-            pair for pair in query.multi_items() if pair != (name, value) and pair[0] in FIELDS and pair[1]
+            pair for pair in query.multi_items() if pair != (name, value) and pair[0] in FILTER_PARAMETERS and pair[1]
         ]
         return f"?{urlencode(other_filters)}"
 
     return address
 
 
-def written(moment: datetime) -> str:
+def format_instant(moment: datetime) -> str:
     """Format an instant for a query parameter, as ISO 8601 in UTC."""
     return to_iso(from_datetime(moment))
 
 
-def _beginning(name: str, text_by_name: dict[str, str], now: datetime) -> datetime | None:
+def _period_start(name: str, text_by_name: dict[str, str], now: datetime) -> datetime | None:
     """Return the start of the period that a parameter names; None if it is empty. ``since=ever`` starts in 1970."""
     if (name, text_by_name[name]) == ("since", "ever"):
         return to_datetime(0)
@@ -169,12 +171,12 @@ def _beginning(name: str, text_by_name: dict[str, str], now: datetime) -> dateti
     return now - PERIODS[text_by_name[name]].length if text_by_name[name] else None
 
 
-def _searched(text: str) -> str | None:
+def _search_text(text: str) -> str | None:
     """Return the text to search for, without the leading dots of a pasted short id; None if it is empty."""
-    return id_ending(typed_id(text)) or text or None
+    return parse_id_suffix(normalize_id(text)) or text or None
 
 
-def _moment(name: str, text_by_name: dict[str, str]) -> datetime | None:
+def _parse_instant(name: str, text_by_name: dict[str, str]) -> datetime | None:
     """Parse a parameter as an ISO 8601 instant with a time zone; return None if it is empty."""
     if not text_by_name[name]:
         return None

@@ -16,22 +16,22 @@ from fastapi.responses import JSONResponse
 from osprotocol.server.auth.permissions import Permission, allow
 from osprotocol.server.http.prefix import url
 
-_TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml", ".png": "image/png"}
-_FILES = {
+_MEDIA_TYPE_BY_SUFFIX = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml", ".png": "image/png"}
+_CONTENT_BY_NAME = {
     path.name: path.read_bytes()
     for path in sorted((Path(__file__).parent / "static").iterdir())
-    if path.suffix in _TYPES
+    if path.suffix in _MEDIA_TYPE_BY_SUFFIX
 }
-_MARK = hashlib.sha256(repr(_FILES).encode()).hexdigest()[:16]
-_HEADERS = {"ETag": f'"{_MARK}"', "Cache-Control": "public, max-age=31536000, immutable"}
+_CONTENT_HASH = hashlib.sha256(repr(_CONTENT_BY_NAME).encode()).hexdigest()[:16]
+_HEADERS = {"ETag": f'"{_CONTENT_HASH}"', "Cache-Control": "public, max-age=31536000, immutable"}
 
-_CANVAS = "#f7f8f9"
+_CANVAS_COLOR = "#f7f8f9"
 """The color ``--canvas`` of ``static/tokens.css``, repeated because a web app manifest cannot read stylesheets."""
 
 router = APIRouter(include_in_schema=False)
-MANIFEST = {
-    f"{_MARK}/{name}": Response(content, headers=_HEADERS, media_type=_TYPES[Path(name).suffix])
-    for name, content in _FILES.items()
+RESPONSE_BY_PATH = {
+    f"{_CONTENT_HASH}/{name}": Response(content, headers=_HEADERS, media_type=_MEDIA_TYPE_BY_SUFFIX[Path(name).suffix])
+    for name, content in _CONTENT_BY_NAME.items()
 }
 """The response for each static file, by the path after ``/static/``. Requests never reach the file system."""
 
@@ -42,15 +42,15 @@ def static_url(name: str) -> str:
     Raises:
         KeyError: there is no such file.
     """
-    if name not in _FILES:
+    if name not in _CONTENT_BY_NAME:
         raise KeyError(name)
-    return url(f"/static/{_MARK}/{name}")
+    return url(f"/static/{_CONTENT_HASH}/{name}")
 
 
 @router.get("/static/{mark}/{name}", dependencies=[allow(Permission.PUBLIC)])
 async def static_file(mark: str, name: str, asked: Request) -> Response:
     """Serve a static file, or a 304 if the browser has it. `mark` is the hash; an outdated hash gets a 404."""
-    response = MANIFEST.get(f"{mark}/{name}")
+    response = RESPONSE_BY_PATH.get(f"{mark}/{name}")
     if response is None:
         return Response("no such file\n", 404, media_type="text/plain")
     is_cached = asked.headers.get("if-none-match") == response.headers["etag"]
@@ -72,8 +72,8 @@ async def manifest() -> Response:
         "start_url": url("/inbox"),
         "scope": url("/"),
         "display": "standalone",
-        "background_color": _CANVAS,
-        "theme_color": _CANVAS,
+        "background_color": _CANVAS_COLOR,
+        "theme_color": _CANVAS_COLOR,
         "icons": icons,
     }
     return JSONResponse(web_manifest, media_type="application/manifest+json")
@@ -85,4 +85,4 @@ async def worker() -> Response:
 
     It is not under ``/static/``, because a browser limits a service worker to the pages below its own directory.
     """
-    return Response(_FILES["worker.js"], media_type=_TYPES[".js"])
+    return Response(_CONTENT_BY_NAME["worker.js"], media_type=_MEDIA_TYPE_BY_SUFFIX[".js"])

@@ -23,7 +23,7 @@ FOLD_LINES = 14
 # The Greek letters that resemble Latin ones, and all of Cyrillic, Armenian and Cherokee.
 _LOOKALIKES = "\u0391\u0392\u0395-\u0397\u0399\u039a\u039c\u039d\u039f\u03a1\u03a4\u03a5\u03a7"
 _LOOKALIKES += "\u03b1\u03b9\u03ba\u03bd\u03bf\u03c1\u03c5\u03c7\u0400-\u052f\u0531-\u058f\u13a0-\u13ff"
-_MIXED = re.compile(f"\\b(?=\\w*[A-Za-z])(?=\\w*[{_LOOKALIKES}])\\w+")
+_MIXED_WORD = re.compile(f"\\b(?=\\w*[A-Za-z])(?=\\w*[{_LOOKALIKES}])\\w+")
 """Matches a word with both a Latin letter and a look-alike, such as "paypal" with a Cyrillic "a".
 
 A harmless word that matches only gets a needless label.
@@ -44,18 +44,18 @@ def visible(text: object) -> Markup:
         return escape(plain)
     parts: list[Markup] = []
     end = 0
-    for match in _MIXED.finditer(plain):
-        parts += [_marked(plain[end : match.start()]), _mixed(match.group())]
+    for match in _MIXED_WORD.finditer(plain):
+        parts += [_label_hidden_characters(plain[end : match.start()]), _label_mixed_word(match.group())]
         end = match.end()
-    return Markup("").join([*parts, _marked(plain[end:])])
+    return Markup("").join([*parts, _label_hidden_characters(plain[end:])])
 
 
-def _marked(text: str) -> Markup:
+def _label_hidden_characters(text: str) -> Markup:
     """Escape a text, and replace each hidden character except line feeds and tabs with its label."""
-    return Markup(replace_invisible(str(escape(text)), _mark, lines=True))
+    return Markup(replace_invisible(str(escape(text)), _character_label, lines=True))
 
 
-def _mark(character: str) -> Markup:
+def _character_label(character: str) -> Markup:
     """Return the element that stands for a hidden character. It shows the code point, with the name as a tooltip."""
     code = f"U+{ord(character):04X}"
     name = unicodedata.name(character, _SHORT_NAMES.get(character, "hidden character")).lower()
@@ -65,14 +65,14 @@ def _mark(character: str) -> Markup:
     )
 
 
-def _mixed(word: str) -> Markup:
+def _label_mixed_word(word: str) -> Markup:
     """Return a word that mixes alphabets, followed by a "look-alike" label that names them."""
     # The first word of a letter's Unicode name is its alphabet, as in "CYRILLIC SMALL LETTER A".
     alphabets = sorted({unicodedata.name(letter, "?").split(" ")[0].title() for letter in word if letter.isalpha()})
     description = f"mixes {' and '.join(alphabets)} letters"
     return Markup(
         '<span class="mixed" title="{}">{}<span class="mark" role="img" aria-label="{}">{}</span></span>'
-    ).format(description, _marked(word), f"this word {description}", "look-alike")
+    ).format(description, _label_hidden_characters(word), f"this word {description}", "look-alike")
 
 
 def folded(text: object, *, characters: int = FOLD_CHARACTERS, lines: int = FOLD_LINES) -> Markup:

@@ -30,7 +30,7 @@ from osprotocol.server.http.middleware import ON_DISCONNECT
 if TYPE_CHECKING:
     import asyncio
 
-CONNECTIONS = 1_000
+DEFAULT_MAX_CONNECTIONS = 1_000
 """The default limit on open connections. `max_connections` adjusts it for file descriptors and live streams."""
 CLIENT_TIMEOUT_S = 40.0
 """How long a connection may wait for its client. The middleware's timeout and the idle timeout are shorter."""
@@ -256,5 +256,5 @@ def max_connections(extra_streams: int = 0) -> int:
     they take no room from other requests.
     """
     descriptors = system.descriptor_limit()
-    wanted = CONNECTIONS + max(extra_streams, 0)
+    wanted = DEFAULT_MAX_CONNECTIONS + max(extra_streams, 0)
     return wanted if descriptors is None else min(wanted, descriptors // 2)

@@ -35,7 +35,7 @@ from osprotocol.server.auth.permissions import Permission
 from osprotocol.server.http.problems import error_response, http_problem
 from osprotocol.server.http.spool import Spool, SpooledBody, SpoolFullError
 from osprotocol.server.http.trace_headers import joining_trace
-from osprotocol.server.inbound.access import is_expected
+from osprotocol.server.inbound.access import is_webhook_endpoint
 from osprotocol.server.settings import ServerSettings
 
 JSON_PATHS = ("/api/", "/mcp", "/a2a")
@@ -47,11 +47,11 @@ LARGE_BODY_BYTES = limits.VALUE_BYTES + 65_536
 WEBHOOK_BODY_BYTES = 50 * 1_048_576
 """The limit on the body of an incoming webhook. GitHub sends up to 25 MB, which grow when encoded as a form."""
 _LARGE_BODY_PERMISSIONS = (Permission.START, Permission.RESPOND, Permission.STEER)
-SMALL_BYTES = 65_536
-"""A body up to this size is accepted even when `ARRIVING_BYTES` is exceeded."""
-ARRIVING_BYTES = 64 * 1_048_576
+SMALL_BODY_BYTES = 65_536
+"""A body up to this size is accepted even when `MAX_ARRIVING_BYTES` is exceeded."""
+MAX_ARRIVING_BYTES = 64 * 1_048_576
 """The limit on the total size of the partly received bodies in memory whose senders are not yet authenticated."""
-REQUEST_S = 30.0
+REQUEST_TIMEOUT_S = 30.0
 """The time in which a request must be read and answered. The responses of streams and files are exempt."""
 MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32_768
@@ -71,7 +71,7 @@ _MALFORMED_PATH = re.compile(rb"//|\\|%2f|%5c|%00|%2e|/\.\.?(?:/|\Z)|[\x00-\x20\
 That is a double slash, a backslash, an encoded slash, backslash, NUL or dot, a segment ``.`` or ``..``, a space, and
 any control or non-ASCII byte.
 """
-_STREAM = "text/event-stream"
+_EVENT_STREAM = "text/event-stream"
 _HOLDS_LARGE_LOCK = "osprotocol.large"
 """The scope key that marks the request that holds the lock for large bodies."""
 ON_DISCONNECT = "osprotocol.give-up"
@@ -81,11 +81,11 @@ it."""
 _access_log = logging.getLogger("osprotocol.access")
 
 
-PageFor = Callable[[Scope, str], Response | None]
+ErrorPageFactory = Callable[[Scope, str], Response | None]
 """Takes a request's scope and the reason why it was cancelled, and returns an error page; None for an API path."""
 
 
-def install(app: FastAPI, settings: ServerSettings, page_for: PageFor = lambda *_: None) -> None:
+def install(app: FastAPI, settings: ServerSettings, page_for: ErrorPageFactory = lambda *_: None) -> None:
     """Wrap an application, including its error handling, in `SecurityMiddleware`.
 
     This builds Starlette's middleware stack, so call it after every `add_middleware`.
@@ -104,17 +104,21 @@ class SecurityMiddleware:
     """
 
     def __init__(
-        self, app: ASGIApp, settings: ServerSettings, request_s: float = REQUEST_S, page_for: PageFor = lambda *_: None
+        self,
+        app: ASGIApp,
+        settings: ServerSettings,
+        request_s: float = REQUEST_TIMEOUT_S,
+        page_for: ErrorPageFactory = lambda *_: None,
     ) -> None:
         self._page_for = page_for
         self._app = app
         self._settings = settings
         self._request_s = request_s
-        self._public = urlsplit(settings.public_url or "")
+        self._public_url = urlsplit(settings.public_url or "")
         """The parts of the server's public URL; all empty if it has none."""
-        self._security_headers = _security_headers(secure=self._public.scheme == "https")
+        self._security_headers = _security_headers(secure=self._public_url.scheme == "https")
         self._arriving_bytes = 0
-        """The bytes that currently count toward `ARRIVING_BYTES`, across all requests."""
+        """The bytes that currently count toward `MAX_ARRIVING_BYTES`, across all requests."""
         self._large_body_lock = asyncio.Lock()
         self._spool = Spool()
 
@@ -175,7 +179,7 @@ class SecurityMiddleware:
 
         A body is held in one of three ways, so that memory stays bounded:
 
-        - A normal body is in memory, and counts toward `ARRIVING_BYTES` while it arrives.
+        - A normal body is in memory, and counts toward `MAX_ARRIVING_BYTES` while it arrives.
         - A large body for the API is in memory, and its request holds `_large_body_lock` until it ends.
         - A large webhook goes to a temporary file, which `cleanup` releases when the request ends.
         """
@@ -214,7 +218,7 @@ class SecurityMiddleware:
                 if is_counted:
                     counted_bytes += len(chunk)
                     self._arriving_bytes += len(chunk)
-                if size > SMALL_BYTES and is_counted and self._arriving_bytes > ARRIVING_BYTES:
+                if size > SMALL_BODY_BYTES and is_counted and self._arriving_bytes > MAX_ARRIVING_BYTES:
                     return http_problem(503, "too many large requests at the same time", {"Retry-After": "1"})
                 (chunks if spooled is None else spooled).append(chunk)
                 if not message.get("more_body", False):
@@ -232,7 +236,7 @@ class SecurityMiddleware:
         request = Request(scope)
         if scope["path"].startswith("/webhooks/"):
             services, token = request.app.state.shared.services, request.query_params.get("token", "")
-            return WEBHOOK_BODY_BYTES if await is_expected(services, scope["path"], token) else BODY_BYTES
+            return WEBHOOK_BODY_BYTES if await is_webhook_endpoint(services, scope["path"], token) else BODY_BYTES
         if not scope["path"].startswith("/api/") or "authorization" not in request.headers:
             return BODY_BYTES
         try:
@@ -302,7 +306,7 @@ class SecurityMiddleware:
         They must match the public URL or an ``--allow-host`` entry. Otherwise the port must be the listening port, and
         the name must be a loopback name, the configured host, or the IP address that the client connected to.
         """
-        public = self._public
+        public = self._public_url
         if public.hostname is not None and name.strip("[]") == public.hostname:
             default_port = _DEFAULT_PORTS.get(public.scheme)
             if (port or default_port) == (public.port or default_port):
@@ -323,7 +327,7 @@ class SecurityMiddleware:
 
     def _origins(self, host: str) -> set[str]:
         """Return the origins of the server's own pages: those of the requested host and of the public URL."""
-        public = self._public
+        public = self._public_url
         is_secure = public.scheme == "https" and urlsplit(f"//{host}").hostname == public.hostname
         origins = {f"{scheme}://{host}" for scheme in (("https",) if is_secure else ("http", "https"))}
         if public.netloc:
@@ -366,7 +370,9 @@ def _as_get(scope: Scope) -> Scope:
     if scope["method"] != "HEAD":
         return scope
     headers = [
-        header for header in scope["headers"] if header[0] != b"accept" or _STREAM.encode() not in header[1].lower()
+        header
+        for header in scope["headers"]
+        if header[0] != b"accept" or _EVENT_STREAM.encode() not in header[1].lower()
     ]
     return {**scope, "method": "GET", "headers": headers}
 
@@ -427,7 +433,7 @@ class _SecuredSend:
             # Only static files and agent cards may be cached, and only if they succeed and set their own policy.
             if not (self._is_cacheable and "cache-control" in headers and self.status < 400):
                 headers["Cache-Control"] = "no-store"
-            if headers.get("content-type", "").startswith(_STREAM) or "content-disposition" in headers:
+            if headers.get("content-type", "").startswith(_EVENT_STREAM) or "content-disposition" in headers:
                 self._timeout.reschedule(None)
         elif self._is_head and message["type"] == "http.response.body":
             message = {**message, "body": b""}

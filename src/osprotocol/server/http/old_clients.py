@@ -2,7 +2,7 @@
 
 These releases are named by commit: `FIRST` is 376b92e (early 0.1) and `SECOND` is 62416b8 (late 0.1). Their clients
 send no version, and reject unknown values of a closed set and unknown fields below the top level of a response. The
-middleware `OldClients` recognizes them and rewrites their responses; every other caller costs one check of the
+middleware `OldClientMiddleware` recognizes them and rewrites their responses; every other caller costs one check of the
 User-Agent. The route that starts runs calls `translate_start`.
 
 The two clients send identical requests, except to start, retry or gate a run. The release that such a request *reveals*
@@ -26,7 +26,7 @@ from starlette.datastructures import MutableHeaders
 from starlette.requests import Request as HttpRequest
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from osprotocol._definition.parameters import Parameters, bare_fields, only_name, other_bare_fields
+from osprotocol._definition.parameters import Parameters, bare_fields, bare_parameter_name, other_bare_fields
 from osprotocol._values.large import MAX_INLINE_BYTES
 from osprotocol._values.schemas.reader import expand_branches
 from osprotocol.errors import (
@@ -54,11 +54,11 @@ _UNKNOWN: Final = "unknown"
 _COOKIE: Final = "osp_client"
 _FIRST_BODY: Final = "osprotocol.first-body"
 """The scope key under which `_Exchange` leaves the raw body of a request from 376b92e for `translate_start`."""
-_HTTPX: Final = "python-httpx2/"
+_HTTPX_AGENT: Final = "python-httpx2/"
 """The start of httpx2's default User-Agent, which both old clients send."""
 _RELEASE_BY_AGENT: Final = {f"osprotocol/{release}": release for release in (FIRST, SECOND)}
 """The User-Agent values with which an operator can state which release uses a token."""
-_AGENTS: Final = tuple(agent.encode() for agent in (_HTTPX, *_RELEASE_BY_AGENT))
+_AGENTS: Final = tuple(agent.encode() for agent in (_HTTPX_AGENT, *_RELEASE_BY_AGENT))
 
 _NESTED_FIELDS: Final = {
     "Away": ("until deputy", ""),
@@ -78,7 +78,7 @@ _NESTED_FIELDS: Final = {
 
 This describes released code, so it never changes.
 """
-_FIRST_WAITS: Final = ("approval", "input", "paused", "attention")
+_FIRST_WAIT_KINDS: Final = ("approval", "input", "paused", "attention")
 """The kinds of `Waiting` that 376b92e knows."""
 _FIRST_FACT_COUNTS: Final = {"idempotency-conflict": 3, "not-an-approver": 4, "request-not-found": 3, "wrong-task": 1}
 """By error code, the number of constructor arguments (``facts``) in 376b92e, for errors that have gained more."""
@@ -86,7 +86,7 @@ _FIRST_FACT_COUNTS: Final = {"idempotency-conflict": 3, "not-an-approver": 4, "r
 _log = logging.getLogger("osprotocol.server")
 
 
-class OldClients:
+class OldClientMiddleware:
     """ASGI middleware that adapts responses for old clients.
 
     It runs inside `SecurityMiddleware`, so a request's whole body arrives as one message.
@@ -122,7 +122,7 @@ def _has_client_headers(request: HttpRequest) -> bool:
     return headers.get("accept") in (JSON, "text/event-stream")
 
 
-def _is_typical(request: HttpRequest) -> bool:
+def _is_typical_old_call(request: HttpRequest) -> bool:
     """Return whether a request looks like an old client's first call, such as ``GET /me``.
 
     The calls of a client that has been connected since before the server's upgrade count too. A user's own httpx2 code
@@ -161,37 +161,38 @@ class _Exchange:
     def __init__(self, request: HttpRequest, receive: Receive, send: Send) -> None:
         self._request, self._receive, self._send = request, receive, send
         cookie = request.cookies.get(_COOKIE)
-        self._cookie = cookie if cookie in (FIRST, SECOND, _UNKNOWN) else None
+        self._cookie_release = cookie if cookie in (FIRST, SECOND, _UNKNOWN) else None
         """The release in the client's cookie; None if it has no valid cookie."""
-        self._revealed = _RELEASE_BY_AGENT.get(request.headers["user-agent"])
+        self._revealed_release = _RELEASE_BY_AGENT.get(request.headers["user-agent"])
         """The release that this request has revealed by its User-Agent or its body, if any."""
-        self._own: str | None = None
+        self._client_release: str | None = None
         """The release according to this client's own requests, which goes into its cookie; None if it does not seem
         old."""
-        self._release: str | None = None
+        self._target_release: str | None = None
         """The release that the response is adapted to; None leaves it unchanged.
 
-        It equals `_own`, unless the client has not revealed its release and its token was last used by 376b92e.
+        It equals `_client_release`, unless the client has not revealed its release and its token was last used by
+        376b92e.
         """
         self._model: type[Wire] | None = None
         """The model of a JSON response that needs adapting; None for an error, or if nothing is adapted."""
-        self._held: Message | None = None
+        self._held_start: Message | None = None
         """The response's start message, held back until the length of the rewritten body is known."""
 
     async def receive(self) -> Message:
         message, scope = await self._receive(), self._request.scope
         if message.get("body") and scope["method"] == "POST":
-            self._revealed = self._revealed or _release_of_post(scope["path"], message["body"])
+            self._revealed_release = self._revealed_release or _release_of_post(scope["path"], message["body"])
             # Without the cookie, it may be a user's own code that happens to send the same options.
-            if self._revealed == FIRST and self._cookie is not None:
+            if self._revealed_release == FIRST and self._cookie_release is not None:
                 scope[_FIRST_BODY] = message["body"]
         return message
 
     async def send(self, message: Message) -> None:
         if message["type"] == "http.response.start":
             await self._begin(message)
-        elif self._held is not None:
-            await self._finish(self._held, message["body"])
+        elif self._held_start is not None:
+            await self._finish(self._held_start, message["body"])
         elif self._model is not None and message["body"].startswith(b"{") and message["body"].endswith(b"}"):
             # `reply_whole_items` streams a page with each item as a chunk of its own. Adapt it as a page of one.
             item = from_json(message["body"])
@@ -205,32 +206,36 @@ class _Exchange:
         headers = MutableHeaders(scope=start)
         if getattr(self._request.state, "principal", None) is not None:
             await self._identify()
-            if self._own != self._cookie:
-                headers.append("Set-Cookie", f"{_COOKIE}={self._own}; Path=/; HttpOnly; SameSite=Strict")
-        content_type = headers.get("content-type") if self._release is not None else None
+            if self._client_release != self._cookie_release:
+                headers.append("Set-Cookie", f"{_COOKIE}={self._client_release}; Path=/; HttpOnly; SameSite=Strict")
+        content_type = headers.get("content-type") if self._target_release is not None else None
         if content_type == JSON:
             # FastAPI stores the matched route in the scope. `responses_of` has declared its model for each status.
             self._model = self._request.scope["route"].responses.get(start["status"], {}).get("model")
         if (self._model is not None or content_type == MEDIA_TYPE) and "content-length" in headers:
-            self._held = start
+            self._held_start = start
         else:
             await self._send(start)
 
     async def _identify(self) -> None:
-        """Set `_own` and `_release`, and store a newly revealed release for the client's token."""
-        self._own = self._release = self._revealed or self._cookie or (_UNKNOWN if _is_typical(self._request) else None)
+        """Set `_client_release` and `_target_release`, and store a newly revealed release for the client's token."""
+        self._client_release = self._target_release = (
+            self._revealed_release
+            or self._cookie_release
+            or (_UNKNOWN if _is_typical_old_call(self._request) else None)
+        )
         # The cookie names the release, so the database is not needed.
-        if self._revealed is None and self._own in (FIRST, SECOND):
+        if self._revealed_release is None and self._client_release in (FIRST, SECOND):
             return
         state = ScopedState(self._request)
         setting_name = f"client of {state.principal.via}"
         try:
             remembered = await state.services.settings.get(setting_name)
-            if self._revealed is None:
-                self._release = FIRST if remembered == FIRST else self._own
+            if self._revealed_release is None:
+                self._target_release = FIRST if remembered == FIRST else self._client_release
             # Only a stored `FIRST` has any effect, so `SECOND` is stored only to replace it.
-            elif self._revealed != (remembered or SECOND):
-                await state.services.settings.set(setting_name, self._revealed)
+            elif self._revealed_release != (remembered or SECOND):
+                await state.services.settings.set(setting_name, self._revealed_release)
         except OSProtocolError as error:  # the request itself has been carried out, so it gets its reply
             _log.warning("cannot look up or store which release uses %s: %s", state.principal.via, error)
 
@@ -248,12 +253,12 @@ class _Exchange:
     async def _rewritten(self, data: dict[str, Any]) -> bytes:
         """Return the adapted JSON of a parsed response, which is a problem document if `_model` is None."""
         if self._model is None:
-            if self._release == FIRST and data["code"] == RequestClosedError.code:
+            if self._target_release == FIRST and data["code"] == RequestClosedError.code:
                 await self._check_not_final()
-            adapt_problem(data, self._release)
+            adapt_problem(data, self._target_release)
         else:
             self._adapt(self._model, data)
-        if self._model is RunDetail and self._own != SECOND:
+        if self._model is RunDetail and self._client_release != SECOND:
             return await self._with_whole_result(data)
         return to_json(data)
 
@@ -277,7 +282,7 @@ class _Exchange:
             NotPermittedError: a viewer with 376b92e may not read a result of that size.
             CorruptDatabaseError: the result is damaged, and the client is 376b92e.
         """
-        if detail.get("damaged") and detail["status"] == "completed" and self._release == FIRST:
+        if detail.get("damaged") and detail["status"] == "completed" and self._target_release == FIRST:
             raise CorruptDatabaseError(f"run {detail['id']}", detail["damaged"])
         large = detail.get("large")
         if large is None or large["size"] <= MAX_INLINE_BYTES:
@@ -285,7 +290,7 @@ class _Exchange:
         try:
             parts = [part async for part in ScopedState(self._request).engine.read_value(detail["id"], large["digest"])]
         except (NotPermittedError, CorruptDatabaseError):
-            if self._release == FIRST:
+            if self._target_release == FIRST:
                 raise
             return to_json(detail)  # 62416b8 can read the run, and gets the error when it downloads the result
         del detail["result"]
@@ -293,10 +298,10 @@ class _Exchange:
         return b"".join([to_json(detail)[:-1], b',"result":', *parts, b"}"])
 
     def _adapt(self, model: type[Wire], data: dict[str, Any]) -> None:
-        adapt(model, data, self._release)
-        if self._own == FIRST and model is Page[Event]:
+        adapt(model, data, self._target_release)
+        if self._client_release == FIRST and model is Page[Event]:
             for event in data["items"]:
-                _unname_input(event)
+                _unwrap_input(event)
 
 
 # ---------------------------------------------------------------------- replies
@@ -325,7 +330,7 @@ def adapt(model: type[Wire], data: dict[str, Any], release: str | None) -> None:
 def _use_first_values(model: type[Wire], data: dict[str, Any]) -> None:
     """Replace or drop the kinds and statuses that 376b92e does not know."""
     if issubclass(model, RunSnapshot):
-        data["waitingOn"] = [wait for wait in data["waitingOn"] if wait["kind"] in _FIRST_WAITS]
+        data["waitingOn"] = [wait for wait in data["waitingOn"] if wait["kind"] in _FIRST_WAIT_KINDS]
     elif model is StepRecord and data["status"] == "interrupted":
         data["status"] = "running"
     elif model is Request and data["kind"] == "message":
@@ -359,7 +364,7 @@ def adapt_problem(problem: dict[str, Any], release: str | None) -> None:
         del problem["facts"][count:]
 
 
-def _unname_input(event: dict[str, Any]) -> None:
+def _unwrap_input(event: dict[str, Any]) -> None:
     """Replace ``{"name": value}`` with the bare value in the input of a ``run.started`` event, as 376b92e expects.
 
     This applies only to a loaded workflow with at most one parameter.
@@ -391,7 +396,7 @@ def _named_input(parameters: Parameters, value: Any) -> Any:
     The value is not wrapped if the workflow has no single main parameter, or if the value does not fit that parameter.
     """
     schema = parameters.schema
-    parameter_name = only_name(schema)
+    parameter_name = bare_parameter_name(schema)
     if schema is None or parameter_name is None or value is None:
         return value
     schema_by_field, extra_field_schema = bare_fields(schema), other_bare_fields(schema)
@@ -400,17 +405,18 @@ def _named_input(parameters: Parameters, value: Any) -> Any:
         if value and extra_field_schema is None and not value.keys() & schema_by_field.keys():
             return value
         value = {
-            name: _as_typed(item, schema_by_field.get(name, extra_field_schema), schema) for name, item in value.items()
+            name: _restore_typed_text(item, schema_by_field.get(name, extra_field_schema), schema)
+            for name, item in value.items()
         }
     else:
-        value = _as_typed(value, schema["properties"][parameter_name], schema)
+        value = _restore_typed_text(value, schema["properties"][parameter_name], schema)
     with suppress(InvalidValueError):  # the route reports it, unless the value is valid as arguments by name
         parameters.read_named({parameter_name: value})
         return {parameter_name: value}
     return value
 
 
-def _as_typed(value: Any, value_schema: Mapping[str, Any] | None, schema: Mapping[str, Any]) -> Any:
+def _restore_typed_text(value: Any, value_schema: Mapping[str, Any] | None, schema: Mapping[str, Any]) -> Any:
     """Return an integer or boolean as text if `value_schema` allows only strings, and any other value unchanged.
 
     The old ``osp run`` misreads today's schema, and sends ``5`` where the user typed the text "5". A float stays as it

@@ -1,8 +1,8 @@
 """Builds the API's OpenAPI document, adding what FastAPI cannot infer from the routes.
 
 Routes return raw responses and parse their bodies in a dependency, so FastAPI sees neither model. Each route therefore
-declares its responses with `responses_of` and one of the tuples of errors here. `describe` then adds request bodies,
-permissions and the errors that all routes share.
+declares its responses with `responses_of` and one of the tuples of errors here. `openapi_document` then adds request
+bodies, permissions and the errors that all routes share.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ COMMON_ERRORS = {
 _BODY_ERRORS = {413: "`limit-exceeded`", 415: "the body is compressed, or not application/json"}
 
 
-def describe(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, Any]:
+def openapi_document(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, Any]:
     """Return the complete OpenAPI document.
 
     Args:

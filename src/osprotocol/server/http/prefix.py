@@ -1,7 +1,7 @@
 """Lets the server run under a path prefix, such as ``/ops``, behind a reverse proxy.
 
-Routes and pages work with paths that lack the prefix. `UnderPrefix` strips it from incoming requests, and `url` adds it
-to every link and redirect that reaches a client.
+Routes and pages work with paths that lack the prefix. `PrefixMiddleware` strips it from incoming requests, and `url`
+adds it to every link and redirect that reaches a client.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ def url(target: str) -> str:
     return _prefix.get() + target if target.startswith("/") else target
 
 
-class UnderPrefix:
+class PrefixMiddleware:
     """ASGI middleware that strips the prefix from a request's path, unless the proxy has already done so.
 
     This is unambiguous, because `start_checks.py` rejects a prefix that begins like a route.

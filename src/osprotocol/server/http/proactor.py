@@ -14,13 +14,13 @@ from asyncio.proactor_events import BaseProactorEventLoop
 from collections.abc import Callable
 from contextlib import suppress
 
-_PAUSE_S = 0.1
+_RETRY_DELAY_S = 0.1
 """The delay after a failed accept, so that a persistent failure does not cause a busy loop."""
 
 _log = logging.getLogger("osprotocol.server")
 
 
-class _Accepted(socket.socket):
+class _ResetTolerantSocket(socket.socket):
     """A socket whose `shutdown` never fails, so that asyncio can finish closing a connection that was reset."""
 
     def shutdown(self, how: int, /) -> None:
@@ -39,9 +39,12 @@ async def accept_forever(listening: socket.socket, new_protocol: Callable[[], as
     while True:
         try:
             client_socket, _ = await loop.sock_accept(listening)
-            # Move the descriptor into an `_Accepted`. With IPPROTO_TCP named, asyncio turns Nagle's algorithm off.
-            accepted = _Accepted(client_socket.family, client_socket.type, socket.IPPROTO_TCP, client_socket.detach())
+            # Move the descriptor into an `_ResetTolerantSocket`. With IPPROTO_TCP named, asyncio turns Nagle's
+            # algorithm off.
+            accepted = _ResetTolerantSocket(
+                client_socket.family, client_socket.type, socket.IPPROTO_TCP, client_socket.detach()
+            )
             await loop.connect_accepted_socket(new_protocol, accepted)
         except OSError as error:
             _log.info("a connection was not accepted: %s", error)
-            await asyncio.sleep(_PAUSE_S)
+            await asyncio.sleep(_RETRY_DELAY_S)

@@ -1,8 +1,8 @@
 """Parses the JSON bodies of API requests, builds JSON responses, and executes a write once per Idempotency-Key.
 
-A route that changes something declares its body with `json_body`, receives a `Call`, and passes that to `execute_once`.
-Responses are often assembled from bytes, so that stored JSON is sent unchanged, with its exact numbers and its type
-metadata. That metadata also travels in a body's ``notes`` field; see `_values/notes_field.py`.
+A route that changes something declares its body with `json_body`, receives a `WriteRequest`, and passes that to
+`execute_once`. Responses are often assembled from bytes, so that stored JSON is sent unchanged, with its exact numbers
+and its type metadata. That metadata also travels in a body's ``notes`` field; see `_values/notes_field.py`.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from osprotocol.errors import (
     InvalidValueError,
     StoreError,
 )
-from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._previews import Holder, bytes_to_inline
 from osprotocol.protocol._request_notes import json_with_notes
 from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.large import preview
@@ -80,7 +80,7 @@ def reply_whole_items(engine: Engine, items: Sequence[Holder], next_cursor: str 
 
     A value over `MAX_INLINE_BYTES` stays a preview. The page is streamed, to hold one large value in memory at a time.
     """
-    if not any(whole_bytes(item) for item in items):
+    if not any(bytes_to_inline(item) for item in items):
         return reply_items(items, next_cursor)
 
     async def chunks() -> AsyncIterator[bytes]:
@@ -93,7 +93,7 @@ def reply_whole_items(engine: Engine, items: Sequence[Holder], next_cursor: str 
     return StreamingResponse(chunks(), media_type=JSON)
 
 
-async def detail_of(engine: Engine, update: Update) -> bytes:
+async def run_detail_json(engine: Engine, update: Update) -> bytes:
     """Return the JSON of a run's `RunDetail`. The result is sent as stored, so that no number changes.
 
     For a result over MAX_INLINE_BYTES, only the preview is sent.
@@ -118,7 +118,7 @@ async def detail_of(engine: Engine, update: Update) -> bytes:
 
 
 @dataclass(frozen=True, slots=True)
-class Call(Generic[B]):
+class WriteRequest(Generic[B]):
     """A parsed write request.
 
     Attributes:
@@ -135,9 +135,9 @@ class Call(Generic[B]):
 
 
 def json_body(model: type[B], *, optional: bool = False) -> Any:
-    """Return the FastAPI dependency that parses a route's body into a `Call`. If `optional`, no body means ``{}``."""
+    """Return the dependency that parses a route's body into a `WriteRequest`. If `optional`, no body means ``{}``."""
 
-    async def read(request: Request) -> Call[B]:
+    async def read(request: Request) -> WriteRequest[B]:
         raw = as_utf8(await request.body())
         content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
         if raw and content_type != JSON:
@@ -150,10 +150,12 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
             body = model.model_validate_json(raw or b"{}", strict=True)
         except ValidationError as error:
             raise InvalidValueError("body", problems_of(error)) from None
-        body = _with_annexes(body, raw)
+        body = _with_type_metadata(body, raw)
         if NOTES in body.model_fields_set:
             raw = without_notes(raw)
-        return Call(body, hashlib.sha256(raw).hexdigest(), f"{request.method} {request.url.path}", _key_of(request))
+        return WriteRequest(
+            body, hashlib.sha256(raw).hexdigest(), f"{request.method} {request.url.path}", _idempotency_key_of(request)
+        )
 
     # `body_of` in `openapi.py` reads these attributes to describe the route's body.
     read.body_model = model  # type: ignore[attr-defined]
@@ -161,7 +163,7 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
     return Depends(read)
 
 
-def _with_annexes(body: B, raw: bytes) -> B:
+def _with_type_metadata(body: B, raw: bytes) -> B:
     """Wrap a body's values in `ValueWithMetadata` where a client sent type metadata, in `notes` or as whitespace."""
     fields = vars(body)
     if NOTES not in fields:
@@ -180,7 +182,7 @@ def _with_annexes(body: B, raw: bytes) -> B:
     return body if fields[name] is None else body.model_copy(update={name: ValueWithMetadata(fields[name], metadata)})
 
 
-def _key_of(request: Request) -> str | None:
+def _idempotency_key_of(request: Request) -> str | None:
     """Return the request's Idempotency-Key; None if it has none.
 
     Raises:
@@ -209,7 +211,7 @@ The dict's key includes the id of the `Services` object, because one process may
 
 async def execute_once(
     state: ScopedState,
-    call: Call[Any],
+    call: WriteRequest[Any],
     execute: Callable[[], Awaitable[Response]],
     rebuild: Callable[[str | None], Awaitable[Response]],
 ) -> Response:

@@ -13,7 +13,7 @@ import tempfile
 from contextlib import AsyncExitStack, suppress
 from typing import IO, Final
 
-SPOOL_BYTES: Final = 1_024 * 1_048_576
+MAX_SPOOL_BYTES: Final = 1_024 * 1_048_576
 """The limit on the total size of all temporary files."""
 
 _log = logging.getLogger("osprotocol.server")
@@ -28,13 +28,13 @@ class Spool:
 
     Attributes:
         size: the total bytes in temporary files.
-        turn: held by the one request whose body is in memory. It is taken only after the body has arrived, so a slow
-            sender never blocks another request.
+        memory_lock: held by the one request whose body is in memory. It is taken only after the body has arrived, so a
+            slow sender never blocks another request.
     """
 
     def __init__(self) -> None:
         self.size = 0
-        self.turn = asyncio.Lock()
+        self.memory_lock = asyncio.Lock()
 
 
 class SpooledBody:
@@ -56,7 +56,7 @@ class SpooledBody:
         Raises:
             SpoolFullError: the spool or the disk is full, or there is no temporary directory.
         """
-        if self._spool.size + len(part) > SPOOL_BYTES:
+        if self._spool.size + len(part) > MAX_SPOOL_BYTES:
             raise SpoolFullError("too many large requests at the same time")
         self._size += len(part)
         self._spool.size += len(part)
@@ -73,7 +73,7 @@ class SpooledBody:
 
         The spool's lock is then held until the request ends.
         """
-        await self._cleanup.enter_async_context(self._spool.turn)
+        await self._cleanup.enter_async_context(self._spool.memory_lock)
         if self._file is None:
             return b""
         self._file.seek(0)

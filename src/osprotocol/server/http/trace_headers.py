@@ -1,6 +1,6 @@
 """Reads a request's W3C trace headers, so that the runs that the request starts join the sender's trace.
 
-`middleware.py` wraps each request in `joining_trace`, which sets the context variable `given_context`.
+`middleware.py` wraps each request in `joining_trace`, which sets the context variable `caller_context_override`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from starlette.datastructures import Headers
 from starlette.types import Scope
 
-from osprotocol._tracing.contexts import from_headers, given_context, is_same_trace
+from osprotocol._tracing.contexts import caller_context_override, from_headers, is_same_trace
 from osprotocol._tracing.provider import caller_context
 
 
@@ -23,8 +23,10 @@ def joining_trace(scope: Scope) -> Iterator[None]:
     """
     headers = Headers(scope=scope)
     context = from_headers(",".join(headers.getlist("traceparent")), ",".join(headers.getlist("tracestate")))
-    token = given_context.set(None if context is None or is_same_trace(context, caller_context()) else context)
+    token = caller_context_override.set(
+        None if context is None or is_same_trace(context, caller_context()) else context
+    )
     try:
         yield
     finally:
-        given_context.reset(token)
+        caller_context_override.reset(token)

@@ -25,7 +25,7 @@ async def is_callback_token(services: Services, key: str, name: str, token: str)
     return secret is not None and hmac.compare_digest(token.encode(), token_of(secret, key, name).encode())
 
 
-async def is_expected(services: Services, path: str, token: str) -> bool:
+async def is_webhook_endpoint(services: Services, path: str, token: str) -> bool:
     """Return whether a path belongs to an existing receiver, or to a callback URL for which `token` is valid."""
     match path.split("/"):
         case ["", "webhooks", "runs", key, name]:

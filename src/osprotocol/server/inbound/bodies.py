@@ -42,7 +42,7 @@ def read_body(body: bytes, content_type: str) -> Any:
     header["Content-Type"] = content_type
     media_type, charset = header.get_content_type(), header.get_content_charset()
     if media_type == _MULTIPART and b"--" + (header.get_boundary() or "").encode() in body and header.get_boundary():
-        return _form(_multipart_fields(body, content_type))
+        return _form_value(_multipart_fields(body, content_type))
     body = body.removeprefix(BOM_UTF8)
     try:
         return parse(_json_text(body, charset), "body")
@@ -50,7 +50,7 @@ def read_body(body: bytes, content_type: str) -> Any:
         # curl labels every body as a form by default, so broken JSON must not become the name of a field.
         if media_type != _FORM or b"=" not in body or body.lstrip().startswith((b"{", b"[", b'"')):
             raise
-    return _form(_urlencoded_fields(body, charset))
+    return _form_value(_urlencoded_fields(body, charset))
 
 
 def _json_text(body: bytes, charset: str | None) -> str:
@@ -58,10 +58,10 @@ def _json_text(body: bytes, charset: str | None) -> str:
     try:
         return body.decode(json.detect_encoding(body))
     except UnicodeError:
-        return _text(body, charset)
+        return _decode_text(body, charset)
 
 
-def _text(data: bytes, charset: str | None) -> str:
+def _decode_text(data: bytes, charset: str | None) -> str:
     """Decode bytes in a charset; None means UTF-8.
 
     Raises:
@@ -81,7 +81,7 @@ def _urlencoded_fields(body: bytes, charset: str | None) -> Iterable[tuple[str, 
     fields = [(_unquote(name), _unquote(value)) for name, _, value in pairs]
     if charset is None:
         charset = next((_known_charset(value) for name, value in fields if name in _CHARSET_FIELDS), None)
-    return ((_text(name, charset), _text(value, charset)) for name, value in fields)
+    return ((_decode_text(name, charset), _decode_text(value, charset)) for name, value in fields)
 
 
 def _unquote(data: bytes) -> bytes:
@@ -114,7 +114,7 @@ def _multipart_fields(body: bytes, content_type: str) -> Iterable[tuple[str, Any
         if not isinstance(name, str) or not isinstance(content, bytes):
             raise InvalidValueError("body", (("$", "has a part that is not a named field"),))
         if (filename := part.get_filename()) is None:
-            yield name, _text(content, part.get_content_charset())
+            yield name, _decode_text(content, part.get_content_charset())
         else:
             yield (
                 name,
@@ -122,7 +122,7 @@ def _multipart_fields(body: bytes, content_type: str) -> Iterable[tuple[str, Any
             )
 
 
-def _form(fields: Iterable[tuple[str, Any]]) -> Any:
+def _form_value(fields: Iterable[tuple[str, Any]]) -> Any:
     """Return a form's fields as a dict. A repeated field, or a field whose name ends with ``[]``, becomes a list.
 
     If the only field is ``payload`` and holds JSON, as GitHub and Slack send it, return that JSON's value instead.

@@ -1,8 +1,8 @@
 """An HTTP client for user-supplied URLs that does not connect to forbidden addresses.
 
 The URL of a webhook or a push service could point at the server's own network (server-side request forgery). So
-`Poster` resolves each host name itself, and connects only to addresses that `may_call` allows. Through a proxy, which
-resolves the name again, it can only check in advance. `webhooks.py` and `push.py` use it.
+`Poster` resolves each host name itself, and connects only to addresses that `is_allowed_address` allows. Through a
+proxy, which resolves the name again, it can only check in advance. `webhooks.py` and `push.py` use it.
 
 Throughout this file, `private` says whether private and loopback addresses are allowed.
 """
@@ -40,7 +40,7 @@ _INTERNAL_DOMAINS: Final = (".internal", ".local", ".localhost", ".localdomain",
 _NAT64: Final = ipaddress.ip_network("64:ff9b::/96")
 """In this IPv6 network and the next, the last 32 bits of an address are an IPv4 address."""
 _IPV4_COMPATIBLE: Final = ipaddress.ip_network("::/96")
-_FAILURES: Final = (
+_DELIVERY_ERRORS: Final = (
     httpcore2.NetworkError,
     httpcore2.ProtocolError,
     httpcore2.UnsupportedProtocol,
@@ -122,7 +122,7 @@ class Poster:
         except httpcore2.ProxyError as error:
             # Report only the status code. The rest of the error's text comes from the proxy.
             return SendResult(f"no connection{via}, which answered {str(error)[:3]}")
-        except _FAILURES as error:
+        except _DELIVERY_ERRORS as error:
             return SendResult(f"no answer{via} ({str(error) or type(error).__name__})")
 
     def _result_of(self, status: int, wait_us: int, via: str) -> SendResult:
@@ -176,7 +176,7 @@ async def _check_for_proxy(host: str, private: bool) -> None:
     except (socket.gaierror, TimeoutError):
         addresses = []
     for address in addresses:
-        if not may_call(address, private=private):
+        if not is_allowed_address(address, private=private):
             raise ForbiddenAddressError(f"{host} is at {address}, which is not a public address")
     name = host.rstrip(".")
     is_internal = "." not in name or name.endswith(_INTERNAL_DOMAINS)
@@ -201,7 +201,7 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
 
     def __init__(self, private: bool) -> None:
         self._private = private
-        self._inner = httpcore2.AnyIOBackend()
+        self._backend = httpcore2.AnyIOBackend()
 
     async def connect_tcp(
         self,
@@ -212,22 +212,22 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
         socket_options: Iterable[Any] | None = None,
     ) -> httpcore2.AsyncNetworkStream:
         addresses = await _resolve(host, port)
-        allowed = [candidate for candidate in addresses if may_call(candidate, private=self._private)]
+        allowed = [candidate for candidate in addresses if is_allowed_address(candidate, private=self._private)]
         if not allowed:
             raise ForbiddenAddressError(f"{host} is at {addresses[0]}, which is not a public address")
         # Try the addresses in order. Only the last one's failure is raised.
         for address in allowed[:-1]:
             try:
-                return await self._inner.connect_tcp(address, port, _CONNECT_TIMEOUT_S, local_address, socket_options)
+                return await self._backend.connect_tcp(address, port, _CONNECT_TIMEOUT_S, local_address, socket_options)
             except (httpcore2.ConnectError, httpcore2.ConnectTimeout):
                 continue
-        return await self._inner.connect_tcp(allowed[-1], port, _CONNECT_TIMEOUT_S, local_address, socket_options)
+        return await self._backend.connect_tcp(allowed[-1], port, _CONNECT_TIMEOUT_S, local_address, socket_options)
 
     async def sleep(self, seconds: float) -> None:
-        await self._inner.sleep(seconds)
+        await self._backend.sleep(seconds)
 
 
-def may_call(address: str, *, private: bool) -> bool:
+def is_allowed_address(address: str, *, private: bool) -> bool:
     """Return whether the server may connect to an IP address on behalf of a user-supplied URL."""
     return all(_is_allowed(candidate, private) for candidate in _with_embedded(ipaddress.ip_address(address)))
 

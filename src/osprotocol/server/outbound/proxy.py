@@ -57,10 +57,10 @@ def proxy_for(proxy: OutgoingProxy | None, url: str) -> str | None:
     if is_loopback(host) and not is_loopback(urlsplit(proxy.url).hostname or ""):
         return None  # A remote proxy would connect to its own machine.
     entries = proxy.exceptions.lower().replace(",", " ").split()
-    return None if any(_covers(entry, host, port) for entry in entries) else proxy.url
+    return None if any(_matches_entry(entry, host, port) for entry in entries) else proxy.url
 
 
-def _covers(entry: str, host: str, port: int) -> bool:
+def _matches_entry(entry: str, host: str, port: int) -> bool:
     """Return whether an entry of ``NO_PROXY`` applies to a host.
 
     An entry is an IP address or network, ``*`` for all hosts, or a domain with an optional port. A domain includes its

@@ -42,7 +42,7 @@ _CURVE_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2
 
 def public_key(secret: str) -> str:
     """Return the public key that browsers subscribe with. It is derived from the server's secret."""
-    return _encode(_point(_server_key(secret)))
+    return _base64url_encode(_public_bytes(_server_key(secret)))
 
 
 def check_keys(key: str, auth: str) -> None:
@@ -56,8 +56,8 @@ def check_keys(key: str, auth: str) -> None:
         InvalidOptionError: either is not valid.
     """
     try:
-        ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), _decode(key))
-        is_valid = len(_decode(auth)) == _SECRET_BYTES
+        ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), _base64url_decode(key))
+        is_valid = len(_base64url_decode(auth)) == _SECRET_BYTES
     except (ValueError, UnsupportedAlgorithm):
         is_valid = False
     if not is_valid:
@@ -99,7 +99,7 @@ async def push(
         "Urgency": "high",
     }
     salt = Ids().bits(8 * _SALT_BYTES).to_bytes(_SALT_BYTES, "big")
-    sealed = seal(body, device.key, device.auth, ec.generate_private_key(ec.SECP256R1()), salt)
+    sealed = encrypt_message(body, device.key, device.auth, ec.generate_private_key(ec.SECP256R1()), salt)
     poster = Poster(private=private, proxy=proxy, is_for_push=True)
     try:
         return await poster.post(device.endpoint, headers, sealed)
@@ -107,7 +107,7 @@ async def push(
         await poster.close()
 
 
-def seal(text: bytes, key: str, auth: str, ephemeral_key: ec.EllipticCurvePrivateKey, salt: bytes) -> bytes:
+def encrypt_message(text: bytes, key: str, auth: str, ephemeral_key: ec.EllipticCurvePrivateKey, salt: bytes) -> bytes:
     """Encrypt a message for a browser as RFC 8291 specifies, and return the body to post.
 
     Args:
@@ -117,14 +117,21 @@ def seal(text: bytes, key: str, auth: str, ephemeral_key: ec.EllipticCurvePrivat
         ephemeral_key: a new private key, which must be used only once.
         salt: random bytes, which must be used only once.
     """
-    browser_key = _decode(key)
+    browser_key = _base64url_decode(key)
     shared_secret = ephemeral_key.exchange(
         ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), browser_key)
     )
-    key_material = _hkdf(_decode(auth), shared_secret, b"WebPush: info\0" + browser_key + _point(ephemeral_key), 32)
+    key_material = _hkdf(
+        _base64url_decode(auth), shared_secret, b"WebPush: info\0" + browser_key + _public_bytes(ephemeral_key), 32
+    )
     content_key = _hkdf(salt, key_material, b"Content-Encoding: aes128gcm\0", 16)
     nonce = _hkdf(salt, key_material, b"Content-Encoding: nonce\0", 12)
-    header = salt + _RECORD_BYTES.to_bytes(4, "big") + bytes((len(_point(ephemeral_key)),)) + _point(ephemeral_key)
+    header = (
+        salt
+        + _RECORD_BYTES.to_bytes(4, "big")
+        + bytes((len(_public_bytes(ephemeral_key)),))
+        + _public_bytes(ephemeral_key)
+    )
     # The byte 2 is the padding delimiter that marks the last record.
     return header + AESGCM(content_key).encrypt(nonce, text + b"\2", None)
 
@@ -144,10 +151,11 @@ def _vapid_header(key: ec.EllipticCurvePrivateKey, endpoint: str, address: str, 
         "exp": now_s + _SIGNATURE_LIFETIME_S,
         "sub": f"https://{contact.netloc}",
     }
-    token = ".".join(_encode(json.dumps(part).encode()) for part in ({"typ": "JWT", "alg": "ES256"}, claims))
+    token = ".".join(_base64url_encode(json.dumps(part).encode()) for part in ({"typ": "JWT", "alg": "ES256"}, claims))
     # The library returns a DER signature, but a JWT needs its two numbers as 32 bytes each.
     r, s = decode_dss_signature(key.sign(token.encode(), ec.ECDSA(hashes.SHA256())))
-    return f"vapid t={token}.{_encode(r.to_bytes(32, 'big') + s.to_bytes(32, 'big'))}, k={_encode(_point(key))}"
+    signature = _base64url_encode(r.to_bytes(32, "big") + s.to_bytes(32, "big"))
+    return f"vapid t={token}.{signature}, k={_base64url_encode(_public_bytes(key))}"
 
 
 def _server_key(secret: str) -> ec.EllipticCurvePrivateKey:
@@ -156,14 +164,14 @@ def _server_key(secret: str) -> ec.EllipticCurvePrivateKey:
     return ec.derive_private_key(number % (_CURVE_ORDER - 1) + 1, ec.SECP256R1())
 
 
-def _point(key: ec.EllipticCurvePrivateKey) -> bytes:
+def _public_bytes(key: ec.EllipticCurvePrivateKey) -> bytes:
     """Return the public half of a key as an uncompressed curve point, the form that Web Push uses."""
     return key.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
 
 
-def _encode(data: bytes) -> str:
+def _base64url_encode(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def _decode(text: str) -> bytes:
+def _base64url_decode(text: str) -> bytes:
     return base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))

@@ -23,13 +23,13 @@ from osprotocol.protocol._wire import TypeNotes, Wire
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, json_body, reply
+from osprotocol.server.http.responses import WriteRequest, json_body, reply
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import RequestState
 
 router = api_router("messages")
 
-_HELD_MS = 5_000
+_LONG_POLL_MS = 5_000
 """How long one HTTP request waits for a reply. It is short, as the wait occupies a connection and delays a shutdown."""
 
 
@@ -88,7 +88,7 @@ async def call_run(
     run_id: str,
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.START)],
-    sent: Annotated[Call[CallBody], json_body(CallBody)],
+    sent: Annotated[WriteRequest[CallBody], json_body(CallBody)],
 ) -> Response:
     """Call a run, and wait up to 5 seconds for its reply."""
     # Resolve the id in the path, which may be abbreviated, to the run's full id.
@@ -97,11 +97,11 @@ async def call_run(
     call_id = body.id or (sent.key and digest(f"{principal.name}\n{sent.key}".encode()))
     call = call_of(body.name, body.value, call_id, principal.name)
     # If the caller's remaining time fits in this request, the engine enforces it and raises `CallError`. Otherwise this
-    # request stops waiting after `_HELD_MS`, and the call stays pending.
-    timeout_s = body.timeout_ms / 1_000 if body.timeout_ms and body.timeout_ms <= _HELD_MS else None
+    # request stops waiting after `_LONG_POLL_MS`, and the call stays pending.
+    timeout_s = body.timeout_ms / 1_000 if body.timeout_ms and body.timeout_ms <= _LONG_POLL_MS else None
     try:
         with acting_as(principal):
-            async with asyncio.timeout(None if timeout_s else _HELD_MS / 1_000):
+            async with asyncio.timeout(None if timeout_s else _LONG_POLL_MS / 1_000):
                 result = await state.engine.call(run_id, call, timeout_s)
     except TimeoutError:
         return reply(b'{"id":%b,"pending":true,"result":null}' % encode(call.id).encode())

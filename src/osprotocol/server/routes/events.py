@@ -21,7 +21,7 @@ from osprotocol import errors as e
 from osprotocol._engine.views.stream import parse_cursor
 from osprotocol._foundation import limits
 from osprotocol.engine import Update
-from osprotocol.protocol._previews import whole_bytes
+from osprotocol.protocol._previews import bytes_to_inline
 from osprotocol.protocol.events import Event, Page
 from osprotocol.protocol.run import FINAL_STATUSES
 from osprotocol.server.auth.authenticator import authenticator_of
@@ -56,19 +56,19 @@ LogsAfter = Annotated[
         description="A stream sends only log lines after this number. Default: new lines only.",
     ),
 ]
-_ENDED = responses_of(None, status=204)
+_STREAM_ENDED_RESPONSE = responses_of(None, status=204)
 """Documents the response 204 for a stream that has already ended. It keeps a browser's ``EventSource`` from
 reconnecting."""
-_PAGES_AT_ONCE = 20
+_MAX_PAGES_SCANNED = 20
 """How many pages one request reads at most in search of an event that the caller may see."""
-_PAGE_BYTES = 16 * 1_048_576
+_MAX_PAGE_BYTES = 16 * 1_048_576
 """A page ends early when its large values add up to this."""
 
 
-def _fitting(events: list[Event]) -> list[Event]:
-    """Return the leading events whose large values together fit into `_PAGE_BYTES`."""
-    sizes = accumulate(whole_bytes(event) for event in events)
-    return [event for event, size in zip(events, sizes, strict=True) if size <= _PAGE_BYTES]
+def _trim_to_page_bytes(events: list[Event]) -> list[Event]:
+    """Return the leading events whose large values together fit into `_MAX_PAGE_BYTES`."""
+    sizes = accumulate(bytes_to_inline(event) for event in events)
+    return [event for event, size in zip(events, sizes, strict=True) if size <= _MAX_PAGE_BYTES]
 
 
 def _wants_stream(request: Request) -> bool:
@@ -76,7 +76,7 @@ def _wants_stream(request: Request) -> bool:
     return MEDIA_TYPE in media_types
 
 
-def _position(last_event_id: str | None, after: int) -> int:
+def _resume_position(last_event_id: str | None, after: int) -> int:
     """Return the position after which a stream resumes: the ``Last-Event-ID`` header if present, and otherwise `after`.
 
     Raises:
@@ -89,7 +89,7 @@ def _position(last_event_id: str | None, after: int) -> int:
     return int(last_event_id)
 
 
-async def _stream(
+async def _open_stream(
     state: ScopedState, request: Request, run: Update | None, newest: int, after: int, logs_after: int = 0
 ) -> Response:
     """Subscribe to the hub, and return a live stream of events.
@@ -111,8 +111,8 @@ async def _stream(
         hub,
         state.engine,
         subscription,
-        lambda: authenticator.wait_for_rights_change(request, state.principal, hub.pace.recheck_s),
-        authenticator.watch(request, state.principal),
+        lambda: authenticator.wait_for_rights_change(request, state.principal, hub.intervals.recheck_s),
+        authenticator.make_rights_check(request, state.principal),
         after,
         None if run is None else run.status,
         logs_after,
@@ -120,7 +120,10 @@ async def _stream(
     )
 
 
-@router.get("/runs/{run_id}/events", responses=responses_of(Page[Event], *RUN_LOOKUP_ERRORS, kind=MEDIA_TYPE) | _ENDED)
+@router.get(
+    "/runs/{run_id}/events",
+    responses=responses_of(Page[Event], *RUN_LOOKUP_ERRORS, kind=MEDIA_TYPE) | _STREAM_ENDED_RESPONSE,
+)
 async def list_run_events(
     run_id: str,
     request: Request,
@@ -143,9 +146,11 @@ async def list_run_events(
             # Start after the newest line. A negative limit selects the newest items.
             lines = await engine.logs(update.run_id, 0, -1)
             logs_after = lines[-1].number if lines else 0
-        return await _stream(state, request, update, update.event, _position(last_event_id, after), logs_after)
+        return await _open_stream(
+            state, request, update, update.event, _resume_position(last_event_id, after), logs_after
+        )
     stored = await engine.read_events(update.run_id, after, -limit if newest else limit)
-    events = stored if newest else _fitting(stored)
+    events = stored if newest else _trim_to_page_bytes(stored)
     # With `newest`, there is always a cursor, so that the client can continue from it with a stream.
     has_next_cursor = newest or len(stored) == limit or len(events) < len(stored)
     return reply_whole_items(engine, events, str(events[-1].number if events else after) if has_next_cursor else None)
@@ -154,7 +159,7 @@ async def list_run_events(
 @router.get(
     "/runs/{run_id}/stream",
     response_class=Response,
-    responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.InvalidValueError, kind=MEDIA_TYPE) | _ENDED,
+    responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.InvalidValueError, kind=MEDIA_TYPE) | _STREAM_ENDED_RESPONSE,
 )
 async def stream_run(
     run_id: str,
@@ -176,10 +181,12 @@ async def stream_run(
         if any(event.number == number and event.status in FINAL_STATUSES for event in events):
             return Response(status_code=204)
     authenticator, hub = authenticator_of(request), state.hub
-    rights_change = partial(authenticator.wait_for_rights_change, request, principal, hub.pace.recheck_s)
+    rights_change = partial(authenticator.wait_for_rights_change, request, principal, hub.intervals.recheck_s)
     subscription = await hub.subscribe(principal, run.run_id)
     # The last argument, `after`, is unused here, because an `ItemStream` resumes from its `cursor`.
-    response = ItemStream(hub, state.engine, subscription, rights_change, authenticator.watch(request, principal), 0)
+    response = ItemStream(
+        hub, state.engine, subscription, rights_change, authenticator.make_rights_check(request, principal), 0
+    )
     response.cursor, response.waits = cursor, _wants_stream(request)
     return response
 
@@ -196,7 +203,9 @@ async def list_events(
 ) -> Response:
     """List events of all runs, oldest first. ``Accept: text/event-stream`` adds live events."""
     if _wants_stream(request):
-        return await _stream(state, request, None, await state.hub.newest_cursor(), _position(last_event_id, after))
+        return await _open_stream(
+            state, request, None, await state.hub.newest_cursor(), _resume_position(last_event_id, after)
+        )
     engine = state.engine
     if newest:
         stored = await engine.read_events(None, 0, -limit)
@@ -205,9 +214,9 @@ async def list_events(
         )
     # All events of a page may be hidden from the caller. Skip such pages, but only up to a limit, and then return an
     # empty page with a cursor.
-    for _ in range(_PAGES_AT_ONCE):
+    for _ in range(_MAX_PAGES_SCANNED):
         stored = await engine.read_events(None, after, limit)
-        fitting = _fitting(stored)
+        fitting = _trim_to_page_bytes(stored)
         events = await state.hub.visible_events(principal, fitting)
         after = fitting[-1].cursor if fitting else after
         # This is the last page and nothing was cut from it, so there is no next cursor.

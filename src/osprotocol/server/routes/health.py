@@ -13,7 +13,7 @@ from pydantic_core import to_json
 from starlette.responses import Response
 
 from osprotocol._engine.readiness import Readiness
-from osprotocol._services.incidents.survey import take_survey
+from osprotocol._services.incidents.health_snapshot import take_health_snapshot
 from osprotocol.protocol._wire import Wire
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, responses_of
@@ -65,7 +65,10 @@ async def get_metrics(
     readiness: Readiness = request.app.state.readiness
     problems = await readiness.problems(state.unscoped.engine.problems)
     statistics, diagnostics = await state.engine.statistics(), state.services.diagnostics
-    decisions, health_snapshot = await diagnostics.decision_statistics(), await take_survey(state.services.database)
+    decisions, health_snapshot = (
+        await diagnostics.decision_statistics(),
+        await take_health_snapshot(state.services.database),
+    )
     history = await diagnostics.skipping_since(), await diagnostics.duration_buckets()
     text = request.app.state.metrics.text(statistics, len(problems), decisions, health_snapshot, *history)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})

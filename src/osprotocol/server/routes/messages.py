@@ -16,14 +16,14 @@ from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.http import MessageBody
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, execute_once, json_body, reply
+from osprotocol.server.http.responses import WriteRequest, execute_once, json_body, reply
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("messages")
 
 Sender = Annotated[Principal, allow(Permission.START)]
-Sent = Annotated[Call[MessageBody], json_body(MessageBody)]
+MessageCall = Annotated[WriteRequest[MessageBody], json_body(MessageBody)]
 
 
 class Taken(Wire):
@@ -32,7 +32,7 @@ class Taken(Wire):
     runs: int
 
 
-async def _send(state: ScopedState, call: Call[MessageBody], run_id: str | None) -> Response:
+async def _send(state: ScopedState, call: WriteRequest[MessageBody], run_id: str | None) -> Response:
     """Send a message to a run, or to all runs that wait for it if `run_id` is None.
 
     `execute_once` (`http/responses.py`) sends it at most once per Idempotency-Key. If the original response was lost, a
@@ -51,7 +51,7 @@ async def _send(state: ScopedState, call: Call[MessageBody], run_id: str | None)
 
 
 @router.post("/messages", responses=responses_of(Taken, *WRITE_ERRORS))
-async def send_message(state: RequestState, principal: Sender, call: Sent) -> Response:
+async def send_message(state: RequestState, principal: Sender, call: MessageCall) -> Response:
     """Send a message to all runs that wait for its name and key, now or later."""
     # The message may reach any workflow, so a caller who is limited to certain workflows may not send it.
     principal.check_unlimited("send messages to any run")
@@ -62,7 +62,7 @@ async def send_message(state: RequestState, principal: Sender, call: Sent) -> Re
     "/runs/{run_id}/messages",
     responses=responses_of(Taken, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError, e.InvalidAnswerError),
 )
-async def send_message_to_run(run_id: str, state: RequestState, principal: Sender, call: Sent) -> Response:
+async def send_message_to_run(run_id: str, state: RequestState, principal: Sender, call: MessageCall) -> Response:
     """Send a message to one run."""
     # `get` resolves an abbreviated id, and raises if the caller may not see the run.
     return await _send(state, call, (await state.engine.get(run_id)).run_id)

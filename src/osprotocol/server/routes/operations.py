@@ -1,7 +1,7 @@
 """The routes for operators: controlling many runs, voting on many requests, pruning runs, and managing workers.
 
 A bulk request reports a result for each item, and the failure of one item does not stop the others. The console reuses
-`each`, `steer_named` and `decide`. A route's docstring is its description in the OpenAPI document.
+`for_each_item`, `control_runs` and `cast_bulk_vote`. A route's docstring is its description in the OpenAPI document.
 
 Writes go through `execute_once` in `http/responses.py`. It calls its first function at most once per Idempotency-Key,
 and its second to rebuild a response that was lost or too large to store. But the items of a bulk request are committed
@@ -19,7 +19,7 @@ from typing import Annotated, Any, TypeVar
 from starlette.responses import Response
 
 from osprotocol import errors as e
-from osprotocol._client.bulk import ACTION_BY_NAME, Selector, cancelled_with_parent, rejected, steer
+from osprotocol._client.bulk import ACTION_BY_NAME, RunSelector, cancelled_with_parent, failed_result, steer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol.engine import Filter, acting
@@ -40,16 +40,16 @@ from osprotocol.protocol.http import (
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
+from osprotocol.server.http.responses import WriteRequest, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.requests import vote
-from osprotocol.server.routes.runs import check_steered
+from osprotocol.server.routes.runs import check_not_vetoed
 from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("operations")
 
 T = TypeVar("T")
-_AT_ONCE = 20
+_MAX_CONCURRENT_ITEMS = 20
 """How many items of a bulk request are processed concurrently."""
 
 
@@ -57,7 +57,7 @@ def _reply_removed(removed: Removed) -> Response:
     return reply(removed.model_dump_json(by_alias=True, exclude_defaults=True).encode())
 
 
-async def each(ids: Iterable[str], principal: Principal, action: Callable[[str], Awaitable[T]]) -> list[T]:
+async def for_each_item(ids: Iterable[str], principal: Principal, action: Callable[[str], Awaitable[T]]) -> list[T]:
     """Call `action` concurrently for each distinct id, on behalf of `principal`, and return the results in order.
 
     If the request has an Idempotency-Key, each call gets its own key, with the id appended. The engine then raises
@@ -65,7 +65,7 @@ async def each(ids: Iterable[str], principal: Principal, action: Callable[[str],
     """
     # `acting` is the context variable in which `acting_as` passes the caller and the Idempotency-Key to the engine.
     request_actor = acting.get()
-    semaphore = asyncio.Semaphore(_AT_ONCE)
+    semaphore = asyncio.Semaphore(_MAX_CONCURRENT_ITEMS)
 
     async def run_item(item_id: str) -> T:
         item_key = (
@@ -84,7 +84,7 @@ async def each(ids: Iterable[str], principal: Principal, action: Callable[[str],
 async def steer_many(
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.STEER)],
-    call: Annotated[Call[BulkBody], json_body(BulkBody)],
+    call: Annotated[WriteRequest[BulkBody], json_body(BulkBody)],
 ) -> Response:
     """Cancel, pause, resume or retry many runs. Returns a result for each."""
     body = call.body
@@ -96,18 +96,18 @@ async def steer_many(
         raise e.InvalidOptionError("cursor", "can only be used with a limit")
 
     async def execute() -> Response:
-        ids, next_cursor = (body.run_ids, None) if body.run_ids is not None else await _found(state, body)
-        results = await steer_named(state, body, ids)
+        ids, next_cursor = (body.run_ids, None) if body.run_ids is not None else await _select_run_ids(state, body)
+        results = await control_runs(state, body, ids)
         # Cancelling a parent on an earlier page has cancelled its children too. Report those as cancelled, not as
         # errors.
         if body.action == "cancel" and body.cursor is not None:
             results = [await cancelled_with_parent(state.unscoped.engine, result) for result in results]
         return reply(BulkResults(items=tuple(results), next_cursor=next_cursor))
 
-    return await execute_once(state, call, execute, _not_again(call))
+    return await execute_once(state, call, execute, _reject_repeat(call))
 
 
-async def steer_named(
+async def control_runs(
     state: ScopedState, body: BulkBody, run_ids: Sequence[str], again: Sequence[str] = ()
 ) -> list[BulkResult]:
     """Apply the body's action to the given runs, and return a result for each distinct id, in the given order.
@@ -119,7 +119,11 @@ async def steer_named(
     result_by_id = {result.run_id: result async for result in steer(state.engine, run_ids, command)}
     duplicate_ids = [result.run_id for result in result_by_id.values() if result.code == e.DuplicateRequestError.code]
     result_by_id.update(
-        zip(duplicate_ids, await each(duplicate_ids, state.principal, partial(_done_before, state, body)), strict=True)
+        zip(
+            duplicate_ids,
+            await for_each_item(duplicate_ids, state.principal, partial(_result_of_duplicate, state, body)),
+            strict=True,
+        )
     )
     return [result_by_id[run_id] for run_id in dict.fromkeys(run_ids)]
 
@@ -129,7 +133,7 @@ def _command_of(body: BulkBody, by: str, again: Sequence[str] = ()) -> c.Control
     return ACTION_BY_NAME[body.action].command_with(by=by, again_for=tuple(again), **dict(body))
 
 
-def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
+def _reject_repeat(call: WriteRequest[Any]) -> Callable[[str | None], Awaitable[Response]]:
     """Return a rebuild function for `execute_once` that rejects the repeated request.
 
     A bulk action is not executed again to rebuild its response, because its filter may match other runs by then.
@@ -141,13 +145,13 @@ def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
     return reject
 
 
-async def _found(state: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
+async def _select_run_ids(state: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
     """Return the ids of the runs that the body's filter selects, and the cursor of the next page, if there is one.
 
     Without a limit, all matching runs are returned.
     """
     filter_fields = dict(body.filter or FilterBody())
-    selector = Selector(
+    selector = RunSelector(
         state.engine,
         _command_of(body, state.principal.name),
         Filter(parent_id=filter_fields.pop("parent"), **filter_fields),
@@ -158,10 +162,10 @@ async def _found(state: ScopedState, body: BulkBody) -> tuple[Sequence[str], str
     return [run.id for run in runs], next_cursor
 
 
-async def _check_same(state: ScopedState) -> None:
+async def _check_same_request(state: ScopedState) -> None:
     """Check that the current item's Idempotency-Key was first used by a request with the same body.
 
-    Call this inside `each`, after an item has turned out to be a duplicate.
+    Call this inside `for_each_item`, after an item has turned out to be a duplicate.
 
     Raises:
         DuplicateRequestError: the key was used for a different request.
@@ -176,14 +180,14 @@ async def _check_same(state: ScopedState) -> None:
         raise e.DuplicateRequestError(client_key, "was already used for another request")
 
 
-async def _done_before(state: ScopedState, body: BulkBody, run_id: str) -> BulkResult:
+async def _result_of_duplicate(state: ScopedState, body: BulkBody, run_id: str) -> BulkResult:
     """Return the result for a run that an earlier request with the same Idempotency-Key has changed."""
     try:
         execution = await state.client.get(run_id)
-        await _check_same(state)
-        await check_steered(execution, body)
+        await _check_same_request(state)
+        await check_not_vetoed(execution, body)
     except e.OSProtocolError as error:
-        return rejected(run_id, error)
+        return failed_result(run_id, error)
     return BulkResult(run_id=run_id, ok=True, status=execution.status)
 
 
@@ -191,7 +195,7 @@ async def _done_before(state: ScopedState, body: BulkBody, run_id: str) -> BulkR
 async def vote_many(
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.ANSWER)],
-    call: Annotated[Call[BulkVoteBody], json_body(BulkVoteBody)],
+    call: Annotated[WriteRequest[BulkVoteBody], json_body(BulkVoteBody)],
 ) -> Response:
     """Approve or reject many requests. Returns a result for each."""
     body = call.body
@@ -200,13 +204,15 @@ async def vote_many(
         raise e.InvalidOptionError("requests", "must contain each request only once")
 
     async def execute() -> Response:
-        results = await each(vote_by_id, principal, lambda request_id: decide(state, body, vote_by_id[request_id]))
+        results = await for_each_item(
+            vote_by_id, principal, lambda request_id: cast_bulk_vote(state, body, vote_by_id[request_id])
+        )
         return reply(BulkVoteResults(items=tuple(results)))
 
-    return await execute_once(state, call, execute, _not_again(call))
+    return await execute_once(state, call, execute, _reject_repeat(call))
 
 
-async def decide(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> BulkVoteResult:
+async def cast_bulk_vote(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> BulkVoteResult:
     """Cast one vote of a bulk request. If the vote does not count, return the error in the result."""
     try:
         request = await state.engine.find_request(ballot.id)
@@ -218,7 +224,7 @@ async def decide(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> Bu
         except e.DuplicateRequestError:
             # An earlier request with the same Idempotency-Key has cast this vote, so report the request's current
             # status.
-            await _check_same(state)
+            await _check_same_request(state)
             request = await state.engine.find_request(ballot.id)
     except e.OSProtocolError as error:
         return BulkVoteResult(id=ballot.id, ok=False, code=error.code, message=str(error))
@@ -229,7 +235,7 @@ async def decide(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> Bu
 async def prune_runs(
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.DELETE)],
-    call: Annotated[Call[PruneBody], json_body(PruneBody)],
+    call: Annotated[WriteRequest[PruneBody], json_body(PruneBody)],
 ) -> Response:
     """Delete the final runs that ended before a time, and report which runs remain."""
     # A caller who is limited to certain workflows may not prune.
@@ -257,7 +263,7 @@ async def evict_worker(
     worker_id: str,
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.WORKERS)],
-    call: Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)],
+    call: Annotated[WriteRequest[ReasonBody], json_body(ReasonBody, optional=True)],
 ) -> Response:
     """Take all runs away from a worker that hangs."""
 

@@ -17,17 +17,19 @@ from osprotocol.protocol.http import ReasonBody
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.auth.redaction import redact_model
 from osprotocol.server.http.openapi import WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, execute_once, json_body, reply
+from osprotocol.server.http.responses import WriteRequest, execute_once, json_body, reply
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("operations")
 
 Operator = Annotated[Principal, allow(Permission.STEER)]
-Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+ReasonCall = Annotated[WriteRequest[ReasonBody], json_body(ReasonBody, optional=True)]
 
 
-async def _change(state: ScopedState, call: Call[ReasonBody], kind: PauseKind, name: str, paused: bool) -> Response:
+async def _set_paused(
+    state: ScopedState, call: WriteRequest[ReasonBody], kind: PauseKind, name: str, paused: bool
+) -> Response:
     """Pause or resume a queue or workflow, at most once per Idempotency-Key, and respond with its `PauseInfo`."""
 
     async def execute() -> Response:
@@ -43,24 +45,24 @@ async def _change(state: ScopedState, call: Call[ReasonBody], kind: PauseKind, n
 
 
 @router.post("/queues/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS))
-async def pause_queue(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
+async def pause_queue(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """Stop executing the runs of a queue. Running steps finish, and new runs wait."""
-    return await _change(state, call, "queue", name, True)
+    return await _set_paused(state, call, "queue", name, True)
 
 
 @router.post("/queues/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS))
-async def resume_queue(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
+async def resume_queue(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """End the pause of a queue."""
-    return await _change(state, call, "queue", name, False)
+    return await _set_paused(state, call, "queue", name, False)
 
 
 @router.post("/workflows/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
-async def pause_workflow(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
+async def pause_workflow(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """Stop executing the runs of a workflow. Running steps finish, and new runs wait."""
-    return await _change(state, call, "workflow", name, True)
+    return await _set_paused(state, call, "workflow", name, True)
 
 
 @router.post("/workflows/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
-async def resume_workflow(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
+async def resume_workflow(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """End the pause of a workflow."""
-    return await _change(state, call, "workflow", name, False)
+    return await _set_paused(state, call, "workflow", name, False)

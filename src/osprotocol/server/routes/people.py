@@ -26,7 +26,7 @@ from osprotocol._lifecycle.votes import identity
 from osprotocol._values.json import digest
 from osprotocol._values.notes_field import NOTES
 from osprotocol._values.redaction import redact
-from osprotocol.protocol._wire import GivenInstant, Wire, json_of
+from osprotocol.protocol._wire import InputInstant, Wire, json_of
 from osprotocol.protocol.audit import Decision
 from osprotocol.protocol.cancel import _OWN_TIMEOUT
 from osprotocol.protocol.events import Page
@@ -34,7 +34,7 @@ from osprotocol.protocol.http import AuditEntry, Me, TokenInfo, UserInfo
 from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, Role, allow
 from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import JSON, Call, execute_once, json_body, reply, reply_items
+from osprotocol.server.http.responses import JSON, WriteRequest, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import RequestState, ScopedState
 
@@ -93,7 +93,7 @@ class AwayBody(Wire):
         deputy: name of the user who may answer requests that name you.
     """
 
-    until: GivenInstant
+    until: InputInstant
     deputy: str
 
 
@@ -112,7 +112,7 @@ class NewTokenBody(Wire):
     user: str | None = None
     roles: tuple[RoleName, ...] | None = Field(default=None, min_length=1)
     workflows: tuple[str, ...] | None = None
-    expires_at: GivenInstant | None = None
+    expires_at: InputInstant | None = None
 
 
 class NewToken(TokenInfo):
@@ -147,10 +147,10 @@ B = TypeVar("B", NewUserBody, ChangeUserBody)
 @router.get("/me", responses=responses_of(Me, *READ_ERRORS))
 async def show_me(state: RequestState, principal: AnyUser) -> Response:
     """Get the signed-in person."""
-    return reply(await _me(state))
+    return reply(await _describe_caller(state))
 
 
-async def _me(state: ScopedState) -> Me:
+async def _describe_caller(state: ScopedState) -> Me:
     """Describe the caller. The roles and workflows are those in effect, and a token may have fewer than its user."""
     principal, user = state.principal, await state.services.users.find(state.principal.name)
     return Me(
@@ -167,7 +167,7 @@ async def _me(state: ScopedState) -> Me:
 
 @router.put("/me/away", responses=responses_of(Me, *WRITE_ERRORS, e.UserNotFoundError))
 async def go_away(
-    state: RequestState, principal: AnyUser, call: Annotated[Call[AwayBody], json_body(AwayBody)]
+    state: RequestState, principal: AnyUser, call: Annotated[WriteRequest[AwayBody], json_body(AwayBody)]
 ) -> Response:
     """Let another user answer requests that name you until you are back.
 
@@ -178,10 +178,10 @@ async def go_away(
 
     async def execute() -> Response:
         await state.services.users.set_away(principal.name, call.body.until, call.body.deputy, by=principal.name)
-        return reply(await _me(state))
+        return reply(await _describe_caller(state))
 
     async def rebuild(_: str | None) -> Response:
-        return reply(await _me(state))
+        return reply(await _describe_caller(state))
 
     return await execute_once(state, call, execute, rebuild)
 
@@ -213,7 +213,7 @@ async def add_user(
     request: Request,
     state: RequestState,
     principal: UserAdmin,
-    call: Annotated[Call[NewUserBody], json_body(NewUserBody)],
+    call: Annotated[WriteRequest[NewUserBody], json_body(NewUserBody)],
 ) -> Response:
     """Add a user."""
     body = call.body
@@ -235,7 +235,7 @@ async def add_user(
         return reply(user, 201)
 
     async def rebuild(_: str | None) -> Response:
-        return reply(await _user(state, body.name), 201)
+        return reply(await _require_user(state, body.name), 201)
 
     return await execute_once(state, _without_password(call), execute, rebuild)
 
@@ -246,7 +246,7 @@ async def change_user(
     request: Request,
     state: RequestState,
     principal: UserAdmin,
-    call: Annotated[Call[ChangeUserBody], json_body(ChangeUserBody)],
+    call: Annotated[WriteRequest[ChangeUserBody], json_body(ChangeUserBody)],
 ) -> Response:
     """Change the roles, groups, workflows or password of a user, or disable or enable the user, effective at once."""
     body = call.body
@@ -272,19 +272,19 @@ async def change_user(
         return reply(await state.services.open_requests.with_stranded(user))
 
     async def rebuild(_: str | None) -> Response:
-        return reply(await state.services.open_requests.with_stranded(await _user(state, name)))
+        return reply(await state.services.open_requests.with_stranded(await _require_user(state, name)))
 
     return await execute_once(state, _without_password(call), execute, rebuild)
 
 
-async def _user(state: ScopedState, name: str) -> UserInfo:
+async def _require_user(state: ScopedState, name: str) -> UserInfo:
     user = await state.services.users.find(name)
     if user is None:
         raise e.UserNotFoundError(name[:40])
     return user
 
 
-def _without_password(call: Call[B]) -> Call[B]:
+def _without_password(call: WriteRequest[B]) -> WriteRequest[B]:
     """Return the call with a digest that excludes the password.
 
     `execute_once` stores the digest, and a fast hash of the password would make it easy to guess.
@@ -325,7 +325,7 @@ async def own_tokens(state: ScopedState) -> list[TokenInfo]:
     responses=responses_of(NewToken, *WRITE_ERRORS, e.InvalidNameError, e.UserNotFoundError, status=201),
 )
 async def add_token(
-    state: RequestState, principal: AnyUser, call: Annotated[Call[NewTokenBody], json_body(NewTokenBody)]
+    state: RequestState, principal: AnyUser, call: Annotated[WriteRequest[NewTokenBody], json_body(NewTokenBody)]
 ) -> Response:
     """Create a token for yourself, with your roles or fewer. Admins can create tokens for other users.
 
@@ -447,10 +447,10 @@ async def read_audit(
         if workflows is None:
             raise
         entries = []  # the error could name runs that are hidden from the caller
-    return [_clean(entry) for entry in entries], entries[-1].number if len(entries) == limit else None
+    return [_redact_entry(entry) for entry in entries], entries[-1].number if len(entries) == limit else None
 
 
-def _clean(entry: AuditEntry) -> AuditEntry:
+def _redact_entry(entry: AuditEntry) -> AuditEntry:
     """Return an audit entry with secrets of a known format, such as API keys, masked in its detail."""
     detail = redact(entry.detail, fully=False)
     return entry if detail is entry.detail else entry.model_copy(update={"detail": detail})
@@ -460,8 +460,8 @@ def _clean(entry: AuditEntry) -> AuditEntry:
 async def list_decisions(
     state: RequestState,
     principal: Auditor,
-    since: Annotated[GivenInstant | None, Query(description="Only from this time on.")] = None,
-    until: Annotated[GivenInstant | None, Query(description="Only before this time.")] = None,
+    since: Annotated[InputInstant | None, Query(description="Only from this time on.")] = None,
+    until: Annotated[InputInstant | None, Query(description="Only before this time.")] = None,
 ) -> Response:
     """Export the requests that were decided in a period, with question, payloads and voters, oldest first."""
     decisions = state.services.audit_log.export_decisions(since, until, principal.workflows)

@@ -21,7 +21,7 @@ from osprotocol.protocol.reach import Reach, ReachBody, ReachTest
 from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
+from osprotocol.server.http.responses import WriteRequest, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import RequestState, ScopedState
 
@@ -29,10 +29,10 @@ router = api_router("notifications")
 
 AnyUser = Annotated[Principal, allow(Permission.OWN)]
 UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
-Chosen = Annotated[Call[ReachBody], json_body(ReachBody)]
-Nothing = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+ReachCall = Annotated[WriteRequest[ReachBody], json_body(ReachBody)]
+EmptyCall = Annotated[WriteRequest[ReasonBody], json_body(ReasonBody, optional=True)]
 """The call of a route that needs no body. It carries the Idempotency-Key."""
-_CHANGING = (*WRITE_ERRORS, e.UserNotFoundError, e.InvalidNameError)
+_CHANGE_ERRORS = (*WRITE_ERRORS, e.UserNotFoundError, e.InvalidNameError)
 """The errors that the OpenAPI document lists for the writes in this module."""
 
 
@@ -42,21 +42,21 @@ async def show_my_reach(state: RequestState, principal: AnyUser) -> Response:
     return reply(await state.services.addresses.get(principal.name))
 
 
-@router.put("/me/reach", responses=responses_of(Reach, *_CHANGING))
-async def set_my_reach(state: RequestState, principal: AnyUser, call: Chosen) -> Response:
+@router.put("/me/reach", responses=responses_of(Reach, *_CHANGE_ERRORS))
+async def set_my_reach(state: RequestState, principal: AnyUser, call: ReachCall) -> Response:
     """Choose the addresses where you get notifications. They replace your old ones.
 
     This needs a browser session or the token of an admin.
     """
     # Notifications carry answer links, so a leaked token must not be enough to redirect them.
     principal.check_session("change addresses for notifications")
-    return await _set(state, principal.name, call)
+    return await _set_addresses(state, principal.name, call)
 
 
-@router.post("/me/reach/test", responses=responses_of(Page[ReachTest], *_CHANGING))
-async def test_my_reach(request: Request, state: RequestState, principal: AnyUser, call: Nothing) -> Response:
+@router.post("/me/reach/test", responses=responses_of(Page[ReachTest], *_CHANGE_ERRORS))
+async def test_my_reach(request: Request, state: RequestState, principal: AnyUser, call: EmptyCall) -> Response:
     """Send a test notification to each of your addresses, and return the results."""
-    return await _test(request, state, principal.name, call)
+    return await _test_addresses(request, state, principal.name, call)
 
 
 @router.get("/reach", responses=responses_of(Page[Reach], *READ_ERRORS))
@@ -65,24 +65,24 @@ async def list_reach(state: RequestState, principal: UserAdmin) -> Response:
     return reply_items(await state.services.addresses.all())
 
 
-@router.put("/reach/{owner}", responses=responses_of(Reach, *_CHANGING))
-async def set_reach(owner: str, state: RequestState, principal: UserAdmin, call: Chosen) -> Response:
+@router.put("/reach/{owner}", responses=responses_of(Reach, *_CHANGE_ERRORS))
+async def set_reach(owner: str, state: RequestState, principal: UserAdmin, call: ReachCall) -> Response:
     """Choose the addresses of a user, of a group such as ``@finance``, or of ``*``.
 
     Requests without approvers notify ``*``.
     """
-    return await _set(state, owner, call)
+    return await _set_addresses(state, owner, call)
 
 
-@router.post("/reach/{owner}/test", responses=responses_of(Page[ReachTest], *_CHANGING))
+@router.post("/reach/{owner}/test", responses=responses_of(Page[ReachTest], *_CHANGE_ERRORS))
 async def test_reach(
-    owner: str, request: Request, state: RequestState, principal: UserAdmin, call: Nothing
+    owner: str, request: Request, state: RequestState, principal: UserAdmin, call: EmptyCall
 ) -> Response:
     """Send a test notification to each address of a user or group, and return the results."""
-    return await _test(request, state, owner, call)
+    return await _test_addresses(request, state, owner, call)
 
 
-async def _set(state: ScopedState, owner: str, call: Call[ReachBody]) -> Response:
+async def _set_addresses(state: ScopedState, owner: str, call: WriteRequest[ReachBody]) -> Response:
     async def execute() -> Response:
         return reply(await state.services.addresses.set(owner, call.body.addresses, by=state.principal.name))
 
@@ -92,14 +92,14 @@ async def _set(state: ScopedState, owner: str, call: Call[ReachBody]) -> Respons
     return await execute_once(state, call, execute, rebuild)
 
 
-async def _test(request: Request, state: ScopedState, owner: str, call: Call[ReasonBody]) -> Response:
+async def _test_addresses(request: Request, state: ScopedState, owner: str, call: WriteRequest[ReasonBody]) -> Response:
     async def execute() -> Response:
-        return reply_items(await try_reach(request, state, owner))
+        return reply_items(await send_test_notifications(request, state, owner))
 
     return await execute_once(state, call, execute, lambda _: execute())
 
 
-async def try_reach(request: Request, state: ScopedState, owner: str) -> list[ReachTest]:
+async def send_test_notifications(request: Request, state: ScopedState, owner: str) -> list[ReachTest]:
     """Send a test notification to each address of a user or group, and return the results. The console uses this too.
 
     Tests are rate-limited, because a user could otherwise send any amount of mail to any address.

@@ -88,8 +88,8 @@ async def receive_webhook(name: str, state: RequestState, request: Request, enve
     receiver, body, headers = await state.services.receivers.find(name), await request.body(), request.headers
     now_s = state.services.clock.now() // US_PER_S
     verify = partial(check_signature, receiver.scheme, receiver.secret, headers, body, now_s)
-    signed_id = await _convert(len(body), verify)
-    value = await _read(request)
+    signed_id = await _offload_if_large(len(body), verify)
+    value = await _parse_body(request)
     # Some senders first test the URL, and expect a specific response.
     if (response := handshake_response(request, value)) is not None:
         return response
@@ -98,8 +98,8 @@ async def receive_webhook(name: str, state: RequestState, request: Request, enve
     delivery_id = (event_id(headers, None) if receiver.scheme == "github" else None) or signed_id
     delivery = _Delivery(delivery_id, event_name(headers, value), value, envelope, len(body))
     if receiver.workflow is None:
-        return acknowledgement(request, await _send(state, receiver, delivery, signed_id))
-    return acknowledgement(request, await _start(state, receiver, receiver.workflow, delivery, signed_id))
+        return acknowledgement(request, await _send_as_message(state, receiver, delivery, signed_id))
+    return acknowledgement(request, await _start_run(state, receiver, receiver.workflow, delivery, signed_id))
 
 
 @router.post(
@@ -118,31 +118,31 @@ async def receive_callback(
     """Receive JSON or a form at the ``callback_url`` of a step. A repeat counts once."""
     if not await is_callback_token(state.services, key, name, token):
         raise e.InvalidSignatureError("the URL was not created by a step")
-    body, value = await request.body(), await _read(request)
+    body, value = await request.body(), await _parse_body(request)
     if (response := handshake_response(request, value)) is not None:
         return response
     delivery_id = event_id(request.headers, value) or hashlib.sha256(body).hexdigest()
     delivery = _Delivery(delivery_id, event_name(request.headers, value), value, envelope, len(body))
     # The arguments of `message_of` are the message's name, value, key, id and sender. Here the key stands for a single
     # run, so the message is not shared with other runs.
-    message = await _convert(
+    message = await _offload_if_large(
         len(body), partial(message_of, name, delivery.value, key, f"{key}/{delivery_id}", "callback-url")
     )
     return acknowledgement(request, Received(runs=await state.unscoped.engine.send(message._replace(is_shared=False))))
 
 
-async def _read(request: Request) -> Any:
+async def _parse_body(request: Request) -> Any:
     """Parse the request's body as JSON or as a form."""
     body = await request.body()
-    return await _convert(len(body), partial(read_body, body, request.headers.get("content-type", "")))
+    return await _offload_if_large(len(body), partial(read_body, body, request.headers.get("content-type", "")))
 
 
-async def _convert(size: int, job: Callable[[], T]) -> T:
+async def _offload_if_large(size: int, job: Callable[[], T]) -> T:
     """Call `job`, whose cost grows with the body's `size`; in a thread if the body is large."""
     return await asyncio.to_thread(job) if size > limits.PAYLOAD_BYTES else job()
 
 
-async def _send(state: ScopedState, receiver: Receiver, delivery: _Delivery, signed_id: str) -> Received:
+async def _send_as_message(state: ScopedState, receiver: Receiver, delivery: _Delivery, signed_id: str) -> Received:
     """Send a delivery as a message that is named after the receiver.
 
     The message's key is the value at the receiver's `key_path` in the body. If there is no such value, the delivery is
@@ -152,10 +152,10 @@ async def _send(state: ScopedState, receiver: Receiver, delivery: _Delivery, sig
     if key is None:
         return await _skip(state, receiver, delivery, f"the body has no value at {receiver.key_path}")
     build_message = partial(message_of, receiver.name, delivery.value, str(key), signed_id, f"webhook:{receiver.name}")
-    return Received(runs=await state.unscoped.engine.send(await _convert(delivery.size, build_message)))
+    return Received(runs=await state.unscoped.engine.send(await _offload_if_large(delivery.size, build_message)))
 
 
-async def _start(
+async def _start_run(
     state: ScopedState, receiver: Receiver, workflow_name: str, delivery: _Delivery, signed_id: str
 ) -> Received:
     """Start a run for a delivery, unless an earlier copy has started one. Skip a body that is not a valid input."""
@@ -166,7 +166,7 @@ async def _start(
     if await _has_run(state, workflow_name, idempotency_key, None if delivery.id == signed_id else labels):
         return Received(runs=0)
     try:
-        input_json = await _convert(delivery.size, partial(workflow.parameters.dump, (delivery.value,), {}))
+        input_json = await _offload_if_large(delivery.size, partial(workflow.parameters.dump, (delivery.value,), {}))
     except e.InvalidValueError as error:
         return await _skip(state, receiver, delivery, describe(error))
     labels |= {} if delivery.event is None else {"event": delivery.event}

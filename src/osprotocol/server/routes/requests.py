@@ -59,7 +59,14 @@ from osprotocol.server.http.openapi import (
     WRITE_ERRORS,
     responses_of,
 )
-from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items, reply_whole_items
+from osprotocol.server.http.responses import (
+    WriteRequest,
+    execute_once,
+    json_body,
+    reply,
+    reply_items,
+    reply_whole_items,
+)
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import RequestState, ScopedState
 
@@ -68,25 +75,25 @@ router = api_router("requests")
 Reader = Annotated[Principal, allow(Permission.READ)]
 Answerer = Annotated[Principal, allow(Permission.ANSWER)]
 Responder = Annotated[Principal, allow(Permission.RESPOND)]
-Approving = Annotated[Call[ApproveBody], json_body(ApproveBody, optional=True)]
-Rejecting = Annotated[Call[VoteBody], json_body(VoteBody, optional=True)]
-Answered = Annotated[Call[RespondBody], json_body(RespondBody)]
-Delegating = Annotated[Call[DelegateBody], json_body(DelegateBody)]
+ApproveCall = Annotated[WriteRequest[ApproveBody], json_body(ApproveBody, optional=True)]
+RejectCall = Annotated[WriteRequest[VoteBody], json_body(VoteBody, optional=True)]
+RespondCall = Annotated[WriteRequest[RespondBody], json_body(RespondBody)]
+DelegateCall = Annotated[WriteRequest[DelegateBody], json_body(DelegateBody)]
 Kind = Literal["approval", "input", "attention"]
 
-_NOT_COUNTED = (
+_ANSWER_ERRORS = (
     e.RequestNotFoundError, e.RequestClosedError, e.StaleRequestError, e.NotAnApproverError, e.ChannelNotAllowedError,
     e.VoteConflictError, e.InvalidAnswerError, e.InvalidTransitionError,
 )  # fmt: skip
 """The errors with which a vote or answer can be rejected. This tuple and the next three only feed the OpenAPI
 document."""
-_VOTING = (*WRITE_ERRORS, *REQUEST_LOOKUP_ERRORS, *_NOT_COUNTED)
-_VOTING_ON_RUN = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, *_NOT_COUNTED, e.AmbiguousRequestError)
-_DELEGATING = (
+_VOTE_ERRORS = (*WRITE_ERRORS, *REQUEST_LOOKUP_ERRORS, *_ANSWER_ERRORS)
+_VOTE_ON_RUN_ERRORS = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, *_ANSWER_ERRORS, e.AmbiguousRequestError)
+_DELEGATE_ERRORS = (
     *WRITE_ERRORS, e.UserNotFoundError, e.RequestNotFoundError, e.RequestClosedError, e.NotAnApproverError,
     e.InvalidTransitionError,
 )  # fmt: skip
-_OPEN: dict[str, bool | None] = {"true": True, "false": False, "all": None}
+_OPEN_FILTER_BY_TEXT: dict[str, bool | None] = {"true": True, "false": False, "all": None}
 """`RequestFilter.open` for each value of the query parameter ``open``."""
 
 
@@ -111,7 +118,7 @@ async def list_inbox(
     """List requests, oldest first."""
     if person is not None and identity(person) != identity(principal.name):
         principal.check(Permission.AUDIT)  # the result reveals that person's groups
-    request_filter = RequestFilter(_OPEN[open], principal.name if mine else person, kind, run)
+    request_filter = RequestFilter(_OPEN_FILTER_BY_TEXT[open], principal.name if mine else person, kind, run)
     page = await state.engine.requests(request_filter, limit, cursor)
     return reply_whole_items(state.engine, page.items, page.next_cursor)
 
@@ -120,13 +127,13 @@ async def list_inbox(
 async def get_request(request_id: str, state: RequestState, principal: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
     request = await state.engine.whole(await state.engine.find_request(request_id))
-    # `_annex` is the type metadata of an approval's payload or an input's answer. If there is any, it is sent both as
-    # trailing whitespace and in the field "notes".
-    if not request._annex:
+    # `_gate_type_metadata` is the type metadata of an approval's payload or an input's answer. If there is any, it is
+    # sent both as trailing whitespace and in the field "notes".
+    if not request._gate_type_metadata:
         return reply(request)
     field = "payload" if request.kind == "approval" else "answer"
-    value = encode(getattr(request, field)) + request._annex
-    return reply(with_notes(json_of(request) + request._annex.encode(), {f"/{field}": value}))
+    value = encode(getattr(request, field)) + request._gate_type_metadata
+    return reply(with_notes(json_of(request) + request._gate_type_metadata.encode(), {f"/{field}": value}))
 
 
 @router.get(
@@ -142,7 +149,7 @@ async def get_file(request_id: str, sha256: str, state: RequestState, principal:
 # --------------------------------------------------------------------- answering
 
 
-def _answering(state: ScopedState, request: Request) -> _responder.Responder:
+def _responder_for(state: ScopedState, request: Request) -> _responder.Responder:
     """Return a `Responder` for the request's run, without reading the run again."""
     return _responder.Responder(state.engine, request.run_id)
 
@@ -159,16 +166,18 @@ async def vote(
         RequestError: the vote does not count. The message says why.
     """
     edited_payload = body.value if isinstance(body, ApproveBody) else None
-    person, responder = state.principal.name, _answering(state, request)
+    person, responder = state.principal.name, _responder_for(state, request)
     request_id = request.id if is_named or not is_interrupt(request) else None
     return await responder.vote(approved, body.reason, request_id, person, body.seen, body.channel, edited_payload)
 
 
-Act = Callable[[Request], Awaitable[Request]]
+RequestAction = Callable[[Request], Awaitable[Request]]
 """Votes on, answers or delegates a request, and returns the updated request."""
 
 
-async def _answered(state: ScopedState, call: Call[Any], request_id: str, action: Act) -> Response:
+async def _act_on_request(
+    state: ScopedState, call: WriteRequest[Any], request_id: str, action: RequestAction
+) -> Response:
     """Apply `action` to the request with this id, at most once per Idempotency-Key, and respond with the request."""
     request = await state.engine.find_request(request_id)
 
@@ -181,18 +190,23 @@ async def _answered(state: ScopedState, call: Call[Any], request_id: str, action
     return await execute_once(state, call, execute, rebuild)
 
 
-async def _answered_on_run(
-    state: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], action: Act, value: object = None
+async def _act_on_open_request(
+    state: ScopedState,
+    call: WriteRequest[Any],
+    run_id: str,
+    kinds: tuple[str, ...],
+    action: RequestAction,
+    value: object = None,
 ) -> Response:
-    """Like `_answered`, but for the run's only open request of the given kinds.
+    """Like `_act_on_request`, but for the run's only open request of the given kinds.
 
-    `value` is the answer, which can select among several attention requests; see `_only_open`.
+    `value` is the answer, which can select among several attention requests; see `_find_only_open_request`.
     """
     run_id = (await state.engine.get(run_id)).run_id
 
     async def execute() -> Response:
         try:
-            request = await _only_open(state, run_id, kinds, value)
+            request = await _find_only_open_request(state, run_id, kinds, value)
         except successors.REJECTIONS as error:
             # If the run has ended and another run continues it, name that run in the error.
             await successors.add_successor_note(state.unscoped.engine.readers, error)
@@ -204,7 +218,7 @@ async def _answered_on_run(
         # delegated.
         handled_by_caller = [
             request
-            for request in await _asked(state, run_id, kinds)
+            for request in await _requests_of_run(state, run_id, kinds)
             if state.principal.name
             in [response.by for response in request.responses] + [delegation.by for delegation in request.delegations]
         ]
@@ -215,7 +229,7 @@ async def _answered_on_run(
     return await execute_once(state, call, execute, rebuild)
 
 
-async def _asked(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
+async def _requests_of_run(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
     """Return a run's open and closed requests of the given kinds, oldest first.
 
     An interrupt also counts as an approval.
@@ -225,7 +239,7 @@ async def _asked(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> lis
     return [request async for request in all_requests if counts_as(request, kinds)]
 
 
-async def _only_open(state: ScopedState, run_id: str, kinds: tuple[str, ...], value: object) -> Request:
+async def _find_only_open_request(state: ScopedState, run_id: str, kinds: tuple[str, ...], value: object) -> Request:
     """Return a run's only open request of the given kinds. `value` is the answer that the caller wants to give.
 
     Raises:
@@ -234,7 +248,7 @@ async def _only_open(state: ScopedState, run_id: str, kinds: tuple[str, ...], va
         InvalidTransitionError: the run has ended without an answer.
         RequestNotFoundError: none is open for any other reason.
     """
-    requests = await _asked(state, run_id, kinds)
+    requests = await _requests_of_run(state, run_id, kinds)
     candidates = open_requests_for(requests, kinds)
     # The attention request that holds a restored run accepts only "retry". So that answer selects it, and any other
     # answer selects the other requests.
@@ -254,16 +268,16 @@ async def _only_open(state: ScopedState, run_id: str, kinds: tuple[str, ...], va
     raise e.RequestNotFoundError(run_id, "", kinds[0])
 
 
-@router.post("/requests/{request_id}/approve", responses=responses_of(Request, *_VOTING))
-async def approve_request(request_id: str, state: RequestState, principal: Answerer, call: Approving) -> Response:
+@router.post("/requests/{request_id}/approve", responses=responses_of(Request, *_VOTE_ERRORS))
+async def approve_request(request_id: str, state: RequestState, principal: Answerer, call: ApproveCall) -> Response:
     """Approve a request, or answer an interrupt with ``true``. The voter is the signed-in person."""
-    return await _answered(state, call, request_id, lambda request: vote(state, request, True, call.body))
+    return await _act_on_request(state, call, request_id, lambda request: vote(state, request, True, call.body))
 
 
-@router.post("/requests/{request_id}/reject", responses=responses_of(Request, *_VOTING))
-async def reject_request(request_id: str, state: RequestState, principal: Answerer, call: Rejecting) -> Response:
+@router.post("/requests/{request_id}/reject", responses=responses_of(Request, *_VOTE_ERRORS))
+async def reject_request(request_id: str, state: RequestState, principal: Answerer, call: RejectCall) -> Response:
     """Reject a request, or answer an interrupt with ``false``."""
-    return await _answered(state, call, request_id, lambda request: vote(state, request, False, call.body))
+    return await _act_on_request(state, call, request_id, lambda request: vote(state, request, False, call.body))
 
 
 async def respond(state: ScopedState, request: Request, body: RespondBody) -> Request:
@@ -274,35 +288,35 @@ async def respond(state: ScopedState, request: Request, body: RespondBody) -> Re
         RequestError: the answer does not count. The message says why.
     """
     state.principal.check(permission_to_answer(request.kind))
-    return await _answering(state, request).respond(body.value, request.id, state.principal.name, body.seen)
+    return await _responder_for(state, request).respond(body.value, request.id, state.principal.name, body.seen)
 
 
-@router.post("/requests/{request_id}/respond", responses=responses_of(Request, *_VOTING))
-async def respond_to_request(request_id: str, state: RequestState, principal: Responder, call: Answered) -> Response:
+@router.post("/requests/{request_id}/respond", responses=responses_of(Request, *_VOTE_ERRORS))
+async def respond_to_request(request_id: str, state: RequestState, principal: Responder, call: RespondCall) -> Response:
     """Answer an input or attention request. Attention needs the role operator."""
-    return await _answered(state, call, request_id, lambda request: respond(state, request, call.body))
+    return await _act_on_request(state, call, request_id, lambda request: respond(state, request, call.body))
 
 
-@router.post("/runs/{run_id}/approve", responses=responses_of(Request, *_VOTING_ON_RUN))
-async def approve_run(run_id: str, state: RequestState, principal: Answerer, call: Approving) -> Response:
+@router.post("/runs/{run_id}/approve", responses=responses_of(Request, *_VOTE_ON_RUN_ERRORS))
+async def approve_run(run_id: str, state: RequestState, principal: Answerer, call: ApproveCall) -> Response:
     """Approve the only open approval of a run, or else its only open interrupt."""
-    return await _answered_on_run(
+    return await _act_on_open_request(
         state, call, run_id, ("approval",), lambda request: vote(state, request, True, call.body, is_named=False)
     )
 
 
-@router.post("/runs/{run_id}/reject", responses=responses_of(Request, *_VOTING_ON_RUN))
-async def reject_run(run_id: str, state: RequestState, principal: Answerer, call: Rejecting) -> Response:
+@router.post("/runs/{run_id}/reject", responses=responses_of(Request, *_VOTE_ON_RUN_ERRORS))
+async def reject_run(run_id: str, state: RequestState, principal: Answerer, call: RejectCall) -> Response:
     """Reject the only open approval of a run, or else its only open interrupt."""
-    return await _answered_on_run(
+    return await _act_on_open_request(
         state, call, run_id, ("approval",), lambda request: vote(state, request, False, call.body, is_named=False)
     )
 
 
-@router.post("/runs/{run_id}/respond", responses=responses_of(Request, *_VOTING_ON_RUN))
-async def respond_to_run(run_id: str, state: RequestState, principal: Responder, call: Answered) -> Response:
+@router.post("/runs/{run_id}/respond", responses=responses_of(Request, *_VOTE_ON_RUN_ERRORS))
+async def respond_to_run(run_id: str, state: RequestState, principal: Responder, call: RespondCall) -> Response:
     """Answer the only open input or attention request of a run."""
-    return await _answered_on_run(
+    return await _act_on_open_request(
         state, call, run_id, ("input", "attention"), lambda request: respond(state, request, call.body), call.body.value
     )
 
@@ -313,31 +327,35 @@ async def hand_on(state: ScopedState, request: Request, body: DelegateBody) -> R
     Raises:
         UserNotFoundError, InvalidOptionError, RequestError: the request cannot be delegated to that user.
     """
-    return await _answering(state, request).delegate(body.to, body.reason, request.id, state.principal.name)
+    return await _responder_for(state, request).delegate(body.to, body.reason, request.id, state.principal.name)
 
 
-@router.post("/requests/{request_id}/delegate", responses=responses_of(Request, *_DELEGATING, *REQUEST_LOOKUP_ERRORS))
-async def delegate_request(request_id: str, state: RequestState, principal: Answerer, call: Delegating) -> Response:
+@router.post(
+    "/requests/{request_id}/delegate", responses=responses_of(Request, *_DELEGATE_ERRORS, *REQUEST_LOOKUP_ERRORS)
+)
+async def delegate_request(request_id: str, state: RequestState, principal: Answerer, call: DelegateCall) -> Response:
     """Let another person answer a request in your place. You can still answer it until that person does."""
-    return await _answered(state, call, request_id, lambda request: hand_on(state, request, call.body))
+    return await _act_on_request(state, call, request_id, lambda request: hand_on(state, request, call.body))
 
 
 @router.post(
     "/runs/{run_id}/delegate",
-    responses=responses_of(Request, *_DELEGATING, *RUN_LOOKUP_ERRORS, e.AmbiguousRequestError),
+    responses=responses_of(Request, *_DELEGATE_ERRORS, *RUN_LOOKUP_ERRORS, e.AmbiguousRequestError),
 )
-async def delegate_run(run_id: str, state: RequestState, principal: Answerer, call: Delegating) -> Response:
+async def delegate_run(run_id: str, state: RequestState, principal: Answerer, call: DelegateCall) -> Response:
     """Let another person answer the only open approval or input of a run in your place."""
-    return await _answered_on_run(
+    return await _act_on_open_request(
         state, call, run_id, ("approval", "input"), lambda request: hand_on(state, request, call.body)
     )
 
 
-@router.post("/requests/reassign", responses=responses_of(Page[Reassignment], *_DELEGATING, *REQUEST_LOOKUP_ERRORS))
+@router.post(
+    "/requests/reassign", responses=responses_of(Page[Reassignment], *_DELEGATE_ERRORS, *REQUEST_LOOKUP_ERRORS)
+)
 async def reassign_requests(
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.PEOPLE)],
-    call: Annotated[Call[ReassignBody], json_body(ReassignBody)],
+    call: Annotated[WriteRequest[ReassignBody], json_body(ReassignBody)],
 ) -> Response:
     """Give the open requests of one person to another. With ``requestId``, a refusal is an error."""
     body = call.body
@@ -377,25 +395,25 @@ async def put_gate(
     run_id: str,
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.STEER)],
-    call: Annotated[Call[GateBody], json_body(GateBody)],
+    call: Annotated[WriteRequest[GateBody], json_body(GateBody)],
 ) -> Response:
     """Put a gate on a run: it stops before its next step until people answer."""
     execution, command = await state.client.get(run_id), _gate_command(call.body)
 
     async def execute() -> Response:
-        return _made((await state.engine.execute(execution.id, command)).reply)
+        return _reply_created((await state.engine.execute(execution.id, command)).reply)
 
     async def rebuild(_: str | None) -> Response:
         # Find the gate among the run's open and closed requests by the digest of its content, or else take the last
         # request of the page.
         page = await state.engine.requests(RequestFilter(None, run_id=execution.id), limits.PAGE_SIZE, None)
         matching_gates = [request for request in page.items if request.gate and request.digest == command.digest]
-        return _made((matching_gates or page.items)[-1])
+        return _reply_created((matching_gates or page.items)[-1])
 
     return await execute_once(state, call, execute, rebuild)
 
 
-def _made(request: Request) -> Response:
+def _reply_created(request: Request) -> Response:
     return reply(request, 201, f"/requests/{request.id}")
 
 

@@ -52,13 +52,13 @@ from osprotocol.server.http.old_clients import translate_start
 from osprotocol.server.http.openapi import READ_ERRORS, RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
 from osprotocol.server.http.responses import (
     JSON,
-    Call,
-    detail_of,
+    WriteRequest,
     execute_once,
     json_body,
     reply,
     reply_items,
     reply_whole_items,
+    run_detail_json,
 )
 from osprotocol.server.query_parameters import check_one_workflow
 from osprotocol.server.routes import api_router
@@ -70,7 +70,7 @@ router = api_router("runs")
 Reader = Annotated[Principal, allow(Permission.READ)]
 Operator = Annotated[Principal, allow(Permission.STEER)]
 Limit = Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)]
-_CALLBACKS_S = 1.0
+_CALLBACK_TIMEOUT_S = 1.0
 """How long reading an ended run waits for the run's callbacks in this process."""
 
 
@@ -100,7 +100,7 @@ async def start_run(
     request: Request,
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.START)],
-    call: Annotated[Call[StartBody], json_body(StartBody)],
+    call: Annotated[WriteRequest[StartBody], json_body(StartBody)],
 ) -> Response:
     """Start a run. Returns 200 if the run of ``options.idempotencyKey`` already exists."""
     body, engine = call.body, state.engine
@@ -110,13 +110,13 @@ async def start_run(
     input_json = workflow.parameters.dump_given(body.input)
 
     async def execute() -> Response:
-        already_exists = await _exists(state, body)
+        already_exists = await _run_exists(state, body)
         update = await engine.start(workflow, input_json, body.options)
         # A run with an origin is a retry or fork of an earlier run, so it does not count as created by this request.
-        return await _told(state, update, 200 if already_exists or update.read().origin is not None else 201)
+        return await _reply_run(state, update, 200 if already_exists or update.read().origin is not None else 201)
 
     with _as_calling_run(request):
-        return await execute_once(state, call, execute, lambda run_id: _now(state, run_id or "", 201))
+        return await execute_once(state, call, execute, lambda run_id: _reply_current_run(state, run_id or "", 201))
 
 
 @router.post(
@@ -126,7 +126,7 @@ async def start_many_runs(
     request: Request,
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.START)],
-    call: Annotated[Call[StartManyBody], json_body(StartManyBody)],
+    call: Annotated[WriteRequest[StartManyBody], json_body(StartManyBody)],
 ) -> Response:
     """Start one run for each input. All inputs are checked first. You can repeat an interrupted request."""
     body = call.body
@@ -152,7 +152,7 @@ def find_startable(state: ScopedState, name: str) -> Workflow[..., Any]:
     return known_workflows()[name]
 
 
-async def _exists(state: ScopedState, body: StartBody) -> bool:
+async def _run_exists(state: ScopedState, body: StartBody) -> bool:
     """Return whether a run already exists for the body's ``idempotencyKey``, from which a run's id is derived.
 
     That option deduplicates runs, and is separate from the header Idempotency-Key.
@@ -166,14 +166,16 @@ async def _exists(state: ScopedState, body: StartBody) -> bool:
     return True
 
 
-async def _told(state: ScopedState, update: Update, status: int = 200) -> Response:
+async def _reply_run(state: ScopedState, update: Update, status: int = 200) -> Response:
     """Respond with the run's `RunDetail`. The status 201 adds a Location header."""
-    return reply(await detail_of(state.engine, update), status, f"/runs/{update.run_id}" if status == 201 else None)
+    return reply(
+        await run_detail_json(state.engine, update), status, f"/runs/{update.run_id}" if status == 201 else None
+    )
 
 
-async def _now(state: ScopedState, run_id: str, status: int = 200) -> Response:
+async def _reply_current_run(state: ScopedState, run_id: str, status: int = 200) -> Response:
     """Read a run, and respond with its current `RunDetail`."""
-    return await _told(state, await state.engine.get(run_id), status)
+    return await _reply_run(state, await state.engine.get(run_id), status)
 
 
 def _day_as_instant(text: str) -> str:
@@ -188,7 +190,7 @@ def _day_as_instant(text: str) -> str:
 _Instant = Annotated[AwareDatetime, BeforeValidator(_day_as_instant)]
 
 
-async def _chosen(
+async def _filter_from_query(
     request: Request,
     status: Annotated[list[RunStatus] | None, Query(description="One or more statuses.")] = None,
     workflow: str | None = None,
@@ -213,7 +215,7 @@ async def _chosen(
         str | None, Query(description="Words in the arguments. Without a time, only the last 24 hours are searched.")
     ] = None,
 ) -> Filter:
-    """Build a filter for runs from the query. FastAPI adds these parameters to each route that uses `Chosen`."""
+    """Build a filter for runs from the query. FastAPI adds these parameters to each route that uses `FilterQuery`."""
     check_one_workflow(request.query_params)
     started, ended = (started_after, started_before), (ended_after, ended_before)
     run_filter = filter_of(
@@ -222,7 +224,7 @@ async def _chosen(
     return replace(run_filter, retrying=retrying)
 
 
-Chosen = Annotated[Filter, Depends(_chosen)]
+FilterQuery = Annotated[Filter, Depends(_filter_from_query)]
 """The parameter type with which a route receives the filter for runs in its query. `statistics.py` uses it too."""
 
 
@@ -230,7 +232,7 @@ Chosen = Annotated[Filter, Depends(_chosen)]
 async def list_all_runs(
     state: RequestState,
     principal: Reader,
-    chosen: Chosen,
+    chosen: FilterQuery,
     limit: Limit = limits.PAGE_SIZE_DEFAULT,
     cursor: Annotated[str | None, Query(description="``nextCursor`` of the previous page.")] = None,
 ) -> Response:
@@ -245,9 +247,9 @@ async def get_run(run_id: str, state: RequestState, principal: Reader) -> Respon
     update = await state.engine.get(run_id)
     if update.status.is_final:  # report the result only after the run's callbacks, unless they are slow
         with suppress(TimeoutError):
-            async with asyncio.timeout(_CALLBACKS_S):
+            async with asyncio.timeout(_CALLBACK_TIMEOUT_S):
                 await state.engine.settled(update.run_id)
-    return await _told(state, update)
+    return await _reply_run(state, update)
 
 
 @router.delete(
@@ -331,14 +333,14 @@ async def list_logs(
 
 # ---------------------------------------------------------------------- control
 
-_STEERING = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError)
+_CONTROL_ERRORS = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError)
 """The errors that the OpenAPI document lists for the routes below."""
 
 
-Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+ReasonCall = Annotated[WriteRequest[ReasonBody], json_body(ReasonBody, optional=True)]
 
 
-async def check_steered(execution: Execution[Any], body: BulkBody) -> None:
+async def check_not_vetoed(execution: Execution[Any], body: BulkBody) -> None:
     """Refresh a run for a repeated request, and raise if the earlier request's cancel has been vetoed since.
 
     A run that has neither ended nor is cancelling must have vetoed the cancel. Other actions need no check.
@@ -351,7 +353,7 @@ async def check_steered(execution: Execution[Any], body: BulkBody) -> None:
         raise e.CancelVetoedError(execution.id)
 
 
-async def _steered(state: ScopedState, call: Call[Any], run_id: str, body: BulkBody) -> Response:
+async def _control_run(state: ScopedState, call: WriteRequest[Any], run_id: str, body: BulkBody) -> Response:
     """Cancel, pause or resume a run, or skip its retry delay, and respond with the run.
 
     `body` only carries the action and its options, in the same form as for a bulk request.
@@ -367,46 +369,46 @@ async def _steered(state: ScopedState, call: Call[Any], run_id: str, body: BulkB
             await execution.retry_now(by=state.principal.name)
         else:
             await execution.resume(by=state.principal.name)
-        return await _now(state, execution.id)
+        return await _reply_current_run(state, execution.id)
 
     async def rebuild(_: str | None) -> Response:
-        await check_steered(execution, body)
-        return await _now(state, execution.id)
+        await check_not_vetoed(execution, body)
+        return await _reply_current_run(state, execution.id)
 
     return await execute_once(state, call, execute, rebuild)
 
 
-@router.post("/runs/{run_id}/pause", responses=responses_of(RunDetail, *_STEERING))
-async def pause_run(run_id: str, state: RequestState, principal: Operator, call: Reason) -> Response:
+@router.post("/runs/{run_id}/pause", responses=responses_of(RunDetail, *_CONTROL_ERRORS))
+async def pause_run(run_id: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """Pause a run. Running steps finish, and nothing new starts."""
-    return await _steered(state, call, run_id, BulkBody(action="pause", reason=call.body.reason))
+    return await _control_run(state, call, run_id, BulkBody(action="pause", reason=call.body.reason))
 
 
-@router.post("/runs/{run_id}/resume", responses=responses_of(RunDetail, *_STEERING))
-async def resume_run(run_id: str, state: RequestState, principal: Operator, call: Reason) -> Response:
+@router.post("/runs/{run_id}/resume", responses=responses_of(RunDetail, *_CONTROL_ERRORS))
+async def resume_run(run_id: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """Resume a paused run. Open requests stay open."""
-    return await _steered(state, call, run_id, BulkBody(action="resume"))
+    return await _control_run(state, call, run_id, BulkBody(action="resume"))
 
 
-@router.post("/runs/{run_id}/retry-now", responses=responses_of(RunDetail, *_STEERING))
-async def retry_run_now(run_id: str, state: RequestState, principal: Operator, call: Reason) -> Response:
+@router.post("/runs/{run_id}/retry-now", responses=responses_of(RunDetail, *_CONTROL_ERRORS))
+async def retry_run_now(run_id: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """Skip the delay before the next try of a run that is retrying."""
-    return await _steered(state, call, run_id, BulkBody(action="retry-now"))
+    return await _control_run(state, call, run_id, BulkBody(action="retry-now"))
 
 
-@router.post("/runs/{run_id}/cancel", responses=responses_of(RunDetail, *_STEERING, e.CancelVetoedError))
+@router.post("/runs/{run_id}/cancel", responses=responses_of(RunDetail, *_CONTROL_ERRORS, e.CancelVetoedError))
 async def cancel_run(
     run_id: str,
     state: RequestState,
     principal: Operator,
-    call: Annotated[Call[CancelBody], json_body(CancelBody, optional=True)],
+    call: Annotated[WriteRequest[CancelBody], json_body(CancelBody, optional=True)],
 ) -> Response:
     """Cancel a run. While ``cancelling`` is true in the response, its cleanup is running."""
-    return await _steered(state, call, run_id, BulkBody(action="cancel", **dict(call.body)))
+    return await _control_run(state, call, run_id, BulkBody(action="cancel", **dict(call.body)))
 
 
-async def _taken_over(
-    state: ScopedState, call: Call[Any], run_id: str, kind: str, after_step: str | None, again: bool = False
+async def _retry_or_fork(
+    state: ScopedState, call: WriteRequest[Any], run_id: str, kind: str, after_step: str | None, again: bool = False
 ) -> Response:
     """Start a new run from the journal of an existing run, and respond with the new run.
 
@@ -421,35 +423,37 @@ async def _taken_over(
     origin_id = (await state.engine.get(run_id)).run_id
 
     async def execute() -> Response:
-        return await _told(state, await state.engine.take_over(origin_id, kind, after_step, again=again), 201)
+        return await _reply_run(state, await state.engine.take_over(origin_id, kind, after_step, again=again), 201)
 
-    return await execute_once(state, call, execute, lambda new_run_id: _now(state, new_run_id or origin_id, 201))
+    return await execute_once(
+        state, call, execute, lambda new_run_id: _reply_current_run(state, new_run_id or origin_id, 201)
+    )
 
 
 @router.post(
     "/runs/{run_id}/retry",
     status_code=201,
-    responses=responses_of(RunDetail, *_STEERING, e.AlreadyRetriedError, status=201),
+    responses=responses_of(RunDetail, *_CONTROL_ERRORS, e.AlreadyRetriedError, status=201),
 )
 async def retry_run(
     run_id: str,
     state: RequestState,
     principal: Operator,
-    call: Annotated[Call[RetryBody], json_body(RetryBody, optional=True)],
+    call: Annotated[WriteRequest[RetryBody], json_body(RetryBody, optional=True)],
 ) -> Response:
     """Retry a failed or cancelled run as a new run. Returns 409 if it already continues as another run."""
-    return await _taken_over(state, call, run_id, "retry", None, call.body.again)
+    return await _retry_or_fork(state, call, run_id, "retry", None, call.body.again)
 
 
-@router.post("/runs/{run_id}/fork", status_code=201, responses=responses_of(RunDetail, *_STEERING, status=201))
+@router.post("/runs/{run_id}/fork", status_code=201, responses=responses_of(RunDetail, *_CONTROL_ERRORS, status=201))
 async def fork_run(
     run_id: str,
     state: RequestState,
     principal: Operator,
-    call: Annotated[Call[ForkBody], json_body(ForkBody, optional=True)],
+    call: Annotated[WriteRequest[ForkBody], json_body(ForkBody, optional=True)],
 ) -> Response:
     """Start a new run that keeps the journal of this run up to a completed step.
 
     It requests the kept approvals again, unless one vote was enough and you may give it.
     """
-    return await _taken_over(state, call, run_id, "fork", call.body.after_step)
+    return await _retry_or_fork(state, call, run_id, "fork", call.body.after_step)

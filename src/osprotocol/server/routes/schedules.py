@@ -23,7 +23,7 @@ from osprotocol.protocol.run import no_options
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, detail_of, execute_once, json_body, reply, reply_items
+from osprotocol.server.http.responses import WriteRequest, execute_once, json_body, reply, reply_items, run_detail_json
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import find_startable
 from osprotocol.server.state import RequestState, ScopedState
@@ -31,8 +31,8 @@ from osprotocol.server.state import RequestState, ScopedState
 router = api_router("schedules")
 
 Starter = Annotated[Principal, allow(Permission.START)]
-Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
-_CHANGING = (*WRITE_ERRORS, e.ScheduleNotFoundError)
+ReasonCall = Annotated[WriteRequest[ReasonBody], json_body(ReasonBody, optional=True)]
+_CHANGE_ERRORS = (*WRITE_ERRORS, e.ScheduleNotFoundError)
 """The errors that the OpenAPI document lists for changes to an existing schedule."""
 
 
@@ -56,7 +56,7 @@ async def list_schedules(state: RequestState, principal: Annotated[Principal, al
 
 @router.post("/schedules", responses=responses_of(ScheduleInfo, *WRITE_ERRORS, e.UnknownWorkflowError))
 async def set_schedule(
-    state: RequestState, principal: Starter, call: Annotated[Call[ScheduleBody], json_body(ScheduleBody)]
+    state: RequestState, principal: Starter, call: Annotated[WriteRequest[ScheduleBody], json_body(ScheduleBody)]
 ) -> Response:
     """Create a schedule, or replace the schedule of that name. A paused schedule stays paused."""
     body = call.body
@@ -75,48 +75,48 @@ async def set_schedule(
     async def execute() -> Response:
         return reply(await state.engine.set_schedule(new_schedule, principal.name))
 
-    return await execute_once(state, call, execute, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _reply_schedule(state, name))
 
 
-async def _now(state: ScopedState, name: str) -> Response:
+async def _reply_schedule(state: ScopedState, name: str) -> Response:
     """Respond with the schedule's current state."""
     return reply(await find_schedule(state, name))
 
 
-async def _change(state: ScopedState, call: Call[Any], name: str, action: ScheduleAction) -> Response:
+async def _change_schedule(state: ScopedState, call: WriteRequest[Any], name: str, action: ScheduleAction) -> Response:
     """Pause, resume or delete a schedule, and respond with it."""
     schedule = await find_schedule(state, name)
 
     async def execute() -> Response:
         return reply(await state.engine.change_schedule(schedule.name, action, state.principal.name))
 
-    return await execute_once(state, call, execute, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _reply_schedule(state, name))
 
 
-@router.post("/schedules/{name}/pause", responses=responses_of(ScheduleInfo, *_CHANGING))
-async def pause_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
+@router.post("/schedules/{name}/pause", responses=responses_of(ScheduleInfo, *_CHANGE_ERRORS))
+async def pause_schedule(name: str, state: RequestState, principal: Starter, call: ReasonCall) -> Response:
     """Pause a schedule."""
-    return await _change(state, call, name, "pause")
+    return await _change_schedule(state, call, name, "pause")
 
 
-@router.post("/schedules/{name}/resume", responses=responses_of(ScheduleInfo, *_CHANGING))
-async def resume_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
+@router.post("/schedules/{name}/resume", responses=responses_of(ScheduleInfo, *_CHANGE_ERRORS))
+async def resume_schedule(name: str, state: RequestState, principal: Starter, call: ReasonCall) -> Response:
     """Resume a schedule."""
-    return await _change(state, call, name, "resume")
+    return await _change_schedule(state, call, name, "resume")
 
 
-@router.post("/schedules/{name}/delete", responses=responses_of(ScheduleInfo, *_CHANGING))
-async def delete_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
+@router.post("/schedules/{name}/delete", responses=responses_of(ScheduleInfo, *_CHANGE_ERRORS))
+async def delete_schedule(name: str, state: RequestState, principal: Starter, call: ReasonCall) -> Response:
     """Delete a schedule, and return it. Its runs stay."""
-    return await _change(state, call, name, "delete")
+    return await _change_schedule(state, call, name, "delete")
 
 
 @router.post(
     "/schedules/{name}/trigger",
     status_code=201,
-    responses=responses_of(RunDetail, *_CHANGING, e.InvalidTransitionError, e.UnknownWorkflowError, status=201),
+    responses=responses_of(RunDetail, *_CHANGE_ERRORS, e.InvalidTransitionError, e.UnknownWorkflowError, status=201),
 )
-async def trigger_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
+async def trigger_schedule(name: str, state: RequestState, principal: Starter, call: ReasonCall) -> Response:
     """Start one run as if the schedule were due now, even if it is paused.
 
     Returns 409 if the schedule skips overlapping runs, and one of its runs has not ended.
@@ -125,7 +125,7 @@ async def trigger_schedule(name: str, state: RequestState, principal: Starter, c
 
     async def reply_created(run_id: str | None) -> Response:
         update = await state.engine.get(run_id or "")
-        return reply(await detail_of(state.engine, update), 201, f"/runs/{update.run_id}")
+        return reply(await run_detail_json(state.engine, update), 201, f"/runs/{update.run_id}")
 
     async def execute() -> Response:
         return await reply_created(await state.engine.trigger(schedule.name, principal.name))
@@ -133,9 +133,12 @@ async def trigger_schedule(name: str, state: RequestState, principal: Starter, c
     return await execute_once(state, call, execute, reply_created)
 
 
-@router.post("/schedules/{name}/backfill", responses=responses_of(RunIds, *_CHANGING))
+@router.post("/schedules/{name}/backfill", responses=responses_of(RunIds, *_CHANGE_ERRORS))
 async def backfill_schedule(
-    name: str, state: RequestState, principal: Starter, call: Annotated[Call[BackfillBody], json_body(BackfillBody)]
+    name: str,
+    state: RequestState,
+    principal: Starter,
+    call: Annotated[WriteRequest[BackfillBody], json_body(BackfillBody)],
 ) -> Response:
     """Start the runs of a schedule that were due in a period and did not start."""
     schedule, body = await find_schedule(state, name), call.body

@@ -1,7 +1,7 @@
 """The routes for statistics: counts, the health of queues, failures, and a histogram of ended runs.
 
-`Chosen` reads the same filter from the query as ``GET /runs``. A route's docstring is its description in the OpenAPI
-document. Declaring the parameter `principal` checks the caller's permission.
+`FilterQuery` reads the same filter from the query as ``GET /runs``. A route's docstring is its description in the
+OpenAPI document. Declaring the parameter `principal` checks the caller's permission.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import reply
 from osprotocol.server.routes import api_router
-from osprotocol.server.routes.runs import Chosen
+from osprotocol.server.routes.runs import FilterQuery
 from osprotocol.server.state import RequestState
 
 router = api_router("statistics")
@@ -45,7 +45,9 @@ async def list_queues(state: RequestState, principal: Reader) -> Response:
 
 
 @router.get("/statistics/failures", responses=responses_of(Failures, *READ_ERRORS, e.InvalidOptionError))
-async def get_failures(state: RequestState, principal: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
+async def get_failures(
+    state: RequestState, principal: Reader, chosen: FilterQuery, columns: Columns = COLUMNS
+) -> Response:
     """Get the reasons why runs failed, by default in the last 24 hours, with the number of runs for each.
 
     These are the runs that ``POST /runs/bulk`` retries with the same filter. ``text`` cannot be used here.
@@ -54,6 +56,8 @@ async def get_failures(state: RequestState, principal: Reader, chosen: Chosen, c
 
 
 @router.get("/statistics/histogram", responses=responses_of(Histogram, *READ_ERRORS, e.InvalidOptionError))
-async def get_histogram(state: RequestState, principal: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
+async def get_histogram(
+    state: RequestState, principal: Reader, chosen: FilterQuery, columns: Columns = COLUMNS
+) -> Response:
     """Get how many runs ended when, by default in the last 24 hours. ``text`` cannot be used here."""
     return reply(await state.engine.histogram(chosen, columns))

@@ -27,7 +27,7 @@ from osprotocol.protocol.webhook import (
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
+from osprotocol.server.http.responses import WriteRequest, execute_once, json_body, reply, reply_items
 from osprotocol.server.outbound.webhooks import WebhookSender
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import RequestState, ScopedState
@@ -35,23 +35,23 @@ from osprotocol.server.state import RequestState, ScopedState
 router = api_router("webhooks")
 
 WebhookAdmin = Annotated[Principal, allow(Permission.WEBHOOKS)]
-Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
-_CHANGING = (*WRITE_ERRORS, e.WebhookNotFoundError)
+ReasonCall = Annotated[WriteRequest[ReasonBody], json_body(ReasonBody, optional=True)]
+_CHANGE_ERRORS = (*WRITE_ERRORS, e.WebhookNotFoundError)
 """The errors that the OpenAPI document lists for changes to an existing webhook."""
 
 
-async def _now(state: ScopedState, name: str) -> Response:
+async def _reply_webhook(state: ScopedState, name: str) -> Response:
     """Respond with the webhook's current state."""
     return reply(await state.services.webhooks.info(name))
 
 
-async def _new(state: ScopedState, name: str) -> Response:
+async def _reply_without_secret(state: ScopedState, name: str) -> Response:
     """Respond with a `NewWebhook` without its secret, which is safe to store for an Idempotency-Key."""
     return reply(NewWebhook(**dict(await state.services.webhooks.info(name))))
 
 
 def _with_secret(response: Response, secrets: list[str | None]) -> Response:
-    """Add the signing secret to a response from `_new`.
+    """Add the signing secret to a response from `_reply_without_secret`.
 
     The route's `execute` appends the secret to `secrets`. So the list is empty for a repeated request, which gets no
     secret. It holds None if an existing webhook was changed and keeps its secret.
@@ -70,7 +70,7 @@ async def list_webhooks(state: RequestState, principal: WebhookAdmin) -> Respons
 
 @router.post("/webhooks", responses=responses_of(NewWebhook, *WRITE_ERRORS, e.InvalidNameError))
 async def set_webhook(
-    state: RequestState, principal: WebhookAdmin, call: Annotated[Call[WebhookBody], json_body(WebhookBody)]
+    state: RequestState, principal: WebhookAdmin, call: Annotated[WriteRequest[WebhookBody], json_body(WebhookBody)]
 ) -> Response:
     """Add a webhook, or change the URL and events of the webhook of that name.
 
@@ -80,22 +80,24 @@ async def set_webhook(
 
     async def execute() -> Response:
         secrets.append(await state.services.webhooks.set(body.name, body.url, body.events, by=principal.name))
-        return await _new(state, body.name)
+        return await _reply_without_secret(state, body.name)
 
-    return _with_secret(await execute_once(state, call, execute, lambda _: _new(state, body.name)), secrets)
+    return _with_secret(
+        await execute_once(state, call, execute, lambda _: _reply_without_secret(state, body.name)), secrets
+    )
 
 
-@router.post("/webhooks/{name}/test", responses=responses_of(WebhookTest, *_CHANGING))
-async def test_webhook(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
+@router.post("/webhooks/{name}/test", responses=responses_of(WebhookTest, *_CHANGE_ERRORS))
+async def test_webhook(name: str, state: RequestState, principal: WebhookAdmin, call: ReasonCall) -> Response:
     """Send a test message now, and return whether the webhook accepted it."""
 
     async def execute() -> Response:
-        return reply(await try_webhook(state, name))
+        return reply(await send_test_message(state, name))
 
     return await execute_once(state, call, execute, lambda _: execute())
 
 
-async def try_webhook(state: ScopedState, name: str) -> WebhookTest:
+async def send_test_message(state: ScopedState, name: str) -> WebhookTest:
     """Send a test message to a webhook, and return whether it was accepted. The console uses this too.
 
     Raises:
@@ -107,56 +109,59 @@ async def try_webhook(state: ScopedState, name: str) -> WebhookTest:
     return WebhookTest(ok=outcome.problem is None, problem=outcome.problem)
 
 
-@router.post("/webhooks/{name}/rotate", responses=responses_of(NewWebhook, *_CHANGING))
-async def rotate_webhook(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
+@router.post("/webhooks/{name}/rotate", responses=responses_of(NewWebhook, *_CHANGE_ERRORS))
+async def rotate_webhook(name: str, state: RequestState, principal: WebhookAdmin, call: ReasonCall) -> Response:
     """Sign with a new secret, which only this response contains. The old secret also signs for 24 hours."""
     secrets = list[str | None]()
 
     async def execute() -> Response:
         secrets.append(await state.services.webhooks.rotate_secret(name, by=principal.name))
-        return await _new(state, name)
+        return await _reply_without_secret(state, name)
 
-    return _with_secret(await execute_once(state, call, execute, lambda _: _new(state, name)), secrets)
+    return _with_secret(await execute_once(state, call, execute, lambda _: _reply_without_secret(state, name)), secrets)
 
 
-@router.post("/webhooks/{name}/replay", responses=responses_of(WebhookInfo, *_CHANGING))
+@router.post("/webhooks/{name}/replay", responses=responses_of(WebhookInfo, *_CHANGE_ERRORS))
 async def replay_webhook(
-    name: str, state: RequestState, principal: WebhookAdmin, call: Annotated[Call[ReplayBody], json_body(ReplayBody)]
+    name: str,
+    state: RequestState,
+    principal: WebhookAdmin,
+    call: Annotated[WriteRequest[ReplayBody], json_body(ReplayBody)],
 ) -> Response:
     """Send all messages since a time again, including those that were given up."""
 
     async def execute() -> Response:
         await state.services.webhooks.replay(name, call.body.since, by=principal.name)
-        return await _now(state, name)
+        return await _reply_webhook(state, name)
 
-    return await execute_once(state, call, execute, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _reply_webhook(state, name))
 
 
-@router.post("/webhooks/{name}/off", responses=responses_of(WebhookInfo, *_CHANGING))
-async def switch_webhook_off(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
+@router.post("/webhooks/{name}/off", responses=responses_of(WebhookInfo, *_CHANGE_ERRORS))
+async def switch_webhook_off(name: str, state: RequestState, principal: WebhookAdmin, call: ReasonCall) -> Response:
     """Switch a webhook off. Events are kept until it is on again."""
 
     async def execute() -> Response:
         await state.services.webhooks.switch_off(name, by=principal.name)
-        return await _now(state, name)
+        return await _reply_webhook(state, name)
 
-    return await execute_once(state, call, execute, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _reply_webhook(state, name))
 
 
-@router.post("/webhooks/{name}/on", responses=responses_of(WebhookInfo, *_CHANGING))
+@router.post("/webhooks/{name}/on", responses=responses_of(WebhookInfo, *_CHANGE_ERRORS))
 async def switch_webhook_on(
     name: str,
     state: RequestState,
     principal: WebhookAdmin,
-    call: Annotated[Call[ResumeWebhookBody], json_body(ResumeWebhookBody, optional=True)],
+    call: Annotated[WriteRequest[ResumeWebhookBody], json_body(ResumeWebhookBody, optional=True)],
 ) -> Response:
     """Switch a webhook on, and send all undelivered messages."""
 
     async def execute() -> Response:
         await state.services.webhooks.switch_on(name, skip=call.body.skip, by=principal.name)
-        return await _now(state, name)
+        return await _reply_webhook(state, name)
 
-    return await execute_once(state, call, execute, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _reply_webhook(state, name))
 
 
 @router.delete(

@@ -21,7 +21,7 @@ from osprotocol.server.state import RequestState, ScopedState
 router = api_router("workflows")
 
 
-def find_workflow(state: ScopedState, name: str) -> WorkflowInfo:
+def describe_workflow(state: ScopedState, name: str) -> WorkflowInfo:
     """Return the description of a workflow, with the schemas of its input and output. The console and A2A use this too.
 
     Raises:
@@ -41,4 +41,4 @@ async def get_workflow(
     name: str, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
 ) -> Response:
     """Get one workflow."""
-    return reply(find_workflow(state, name))
+    return reply(describe_workflow(state, name))

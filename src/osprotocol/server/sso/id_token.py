@@ -20,7 +20,7 @@ _LEEWAY_S = 60
 """The tolerated difference between the provider's clock and the server's."""
 
 
-class _Registry(JWSRegistry):
+class _LargeTokenRegistry(JWSRegistry):
     """Raises joserfc's size limits, so that the token of a person with many groups is accepted.
 
     This is safe because the token comes directly from the provider, not from the browser.
@@ -30,21 +30,21 @@ class _Registry(JWSRegistry):
     max_payload_length = 1_048_576
 
 
-_REGISTRY = _Registry(algorithms=ALGORITHMS, strict_check_header=False)
+_REGISTRY = _LargeTokenRegistry(algorithms=ALGORITHMS, strict_check_header=False)
 
 
-class Expected(NamedTuple):
+class ExpectedClaims(NamedTuple):
     """The values that the claims of an ID token are checked against.
 
     Attributes:
         issuer: the provider's issuer URL.
-        client: this server's client id at the provider.
+        client_id: this server's client id at the provider.
         nonce: the nonce that was sent when the sign-in began.
         now_s: the current Unix time in seconds, for checking expiry.
     """
 
     issuer: str
-    client: str
+    client_id: str
     nonce: str
     now_s: int
 
@@ -69,7 +69,7 @@ def read_keys(document: dict[str, Any]) -> KeySet:
         raise WrongTokenError(f"its keys cannot be used ({error})") from None
 
 
-def read_claims(token: object, keys: KeySet, expected: Expected) -> dict[str, Any]:
+def verify_id_token(token: object, keys: KeySet, expected: ExpectedClaims) -> dict[str, Any]:
     """Verify an ID token, and return its claims.
 
     Args:
@@ -94,7 +94,7 @@ def read_claims(token: object, keys: KeySet, expected: Expected) -> dict[str, An
         leeway=_LEEWAY_S,
         # Google sends its issuer with or without the URL scheme.
         iss={"essential": True, "values": [expected.issuer, expected.issuer.partition("://")[2]]},
-        aud={"essential": True, "value": expected.client},
+        aud={"essential": True, "value": expected.client_id},
         sub={"essential": True},
         exp={"essential": True},
         iat={"essential": True},
@@ -106,7 +106,7 @@ def read_claims(token: object, keys: KeySet, expected: Expected) -> dict[str, An
         raise WrongTokenError(f"its ID token is not valid ({error})") from None
     # The claim "azp" (authorized party) names the client that the token was issued to. It is required if the token has
     # several audiences, and must be this server whenever it is present.
-    has_other_audiences = claims["aud"] not in (expected.client, [expected.client])
-    if claims.get("azp", None if has_other_audiences else expected.client) != expected.client:
+    has_other_audiences = claims["aud"] not in (expected.client_id, [expected.client_id])
+    if claims.get("azp", None if has_other_audiences else expected.client_id) != expected.client_id:
         raise WrongTokenError("its ID token was made for another application")
     return claims

@@ -1,8 +1,8 @@
 """Single sign-on through a reverse proxy that authenticates people and passes their names and groups in headers.
 
 Any client can send such headers, so they are trusted only on connections from the proxy's addresses (``--proxy-from``).
-`company.py` calls `Proxy.account` for each request. `auth/authenticator.py` also uses `comes_from` to decide whether to
-trust ``X-Forwarded-For``.
+`single_sign_on.py` calls `AuthenticatingProxy.account` for each request. `auth/authenticator.py` also uses `comes_from`
+to decide whether to trust ``X-Forwarded-For``.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from osprotocol.server.settings import ProxySettings
 
 ISSUER = "proxy"
 """The issuer under which the accounts from a proxy are stored."""
-_SEPARATOR = re.compile(r"[,|]")  # between group names; the proxy authentik uses "|"
+_GROUP_SEPARATOR = re.compile(r"[,|]")  # between group names; the proxy authentik uses "|"
 
 _log = logging.getLogger("osprotocol.server")
 
 
-class Proxy:
+class AuthenticatingProxy:
     """Reads accounts from the headers of a trusted proxy.
 
     Raises:
@@ -35,20 +35,20 @@ class Proxy:
 
     def __init__(self, settings: ProxySettings) -> None:
         self._settings = settings
-        self._networks = [network_of(source) for source in settings.sources]
+        self._networks = [parse_network(source) for source in settings.sources]
 
     def account(self, connection: HTTPConnection) -> Account | None:
         """Return the account in a request's headers; None if they name nobody or are not from the proxy."""
         if not comes_from(connection, self._networks):
             return None
-        name = _one(connection, self._settings.user)
+        name = _single_header(connection, self._settings.user)
         if not name:
             return None
-        groups_header = None if self._settings.groups is None else _one(connection, self._settings.groups)
+        groups_header = None if self._settings.groups is None else _single_header(connection, self._settings.groups)
         group_names = (
             None
             if groups_header is None
-            else tuple(group.strip() for group in _SEPARATOR.split(groups_header) if group.strip())
+            else tuple(group.strip() for group in _GROUP_SEPARATOR.split(groups_header) if group.strip())
         )
         # A proxy sends no separate id. So the normalized name is the account's subject, and the name is its address.
         return Account(ISSUER, identity(name), name, group_names)
@@ -66,7 +66,7 @@ def comes_from(connection: HTTPConnection, networks: Iterable[ipaddress.IPv4Netw
     return any(peer in network for network in networks)
 
 
-def network_of(source: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
+def parse_network(source: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
     """Parse a value of ``--proxy-from``, which is an address or a network.
 
     Raises:
@@ -81,7 +81,7 @@ def network_of(source: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
     return network
 
 
-def _one(connection: HTTPConnection, header: str) -> str | None:
+def _single_header(connection: HTTPConnection, header: str) -> str | None:
     """Return a header's value; None if it is missing, or repeated, since a copy may be the client's own."""
     values = connection.headers.getlist(header)
     if len(values) > 1:

@@ -3,8 +3,8 @@
 A *frame* is one message on the wire, such as ``id: 7``, ``data: {...}`` and a blank line. A client that reconnects
 sends the last id that it received as ``Last-Event-ID``. A *chunk* is the frames that are written together.
 
-The hub (`hub.py`) wraps each event in an `Entry` and groups them in a `Batch`. Both cache their bytes, so that many
-streams (`stream.py`) can send the same events without encoding them again.
+The hub (`hub.py`) wraps each event in an `EncodedEvent` and groups them in a `EventBatch`. Both cache their bytes, so
+that many streams (`stream.py`) can send the same events without encoding them again.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from pydantic_core import to_json
 
 from osprotocol._values.redaction import redact_json
 from osprotocol.engine import Engine
-from osprotocol.protocol._previews import whole_bytes
+from osprotocol.protocol._previews import bytes_to_inline
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.events import Event, LogLine, Part
 from osprotocol.server.auth.redaction import redact_event
-from osprotocol.server.auth.scope import Scope, may_reference_other_runs
+from osprotocol.server.auth.scope import WorkflowScope, may_reference_other_runs
 
 HEARTBEAT = b": still here\n\n"
 """A comment frame, which clients ignore. It keeps an idle connection open."""
 MEDIA_TYPE = "text/event-stream"
 
 
-class Entry:
+class EncodedEvent:
     """An event with its cached JSON, in which secrets with a known format, such as API keys, are already masked.
 
     Users who have only the viewer role get a second, fully redacted JSON, which is built on first use.
@@ -40,14 +40,24 @@ class Entry:
         has_preview: whether the JSON has only a preview of a large value, which `whole_frame` would load.
     """
 
-    __slots__ = ("_annexes", "_json", "_viewer_json", "cursor", "has_preview", "number", "run_id", "status", "type")
+    __slots__ = (
+        "_json",
+        "_type_metadata",
+        "_viewer_json",
+        "cursor",
+        "has_preview",
+        "number",
+        "run_id",
+        "status",
+        "type",
+    )
 
     def __init__(self, event: Event) -> None:
         self.cursor, self.number, self.run_id, self.status = event.cursor, event.number, event.run_id, event.status
-        # The type metadata locates declared secrets. It is not part of the JSON, so keep it for `_event`.
-        self.type, self._annexes = event.type, event._annexes
+        # The type metadata locates declared secrets. It is not part of the JSON, so keep it for `_decode`.
+        self.type, self._type_metadata = event.type, event._type_metadata
         self._json = redact_json(json_of(event), fully=False)
-        self.has_preview = whole_bytes(event) > 0
+        self.has_preview = bytes_to_inline(event) > 0
         self._viewer_json: bytes | None = None
 
     @property
@@ -55,11 +65,11 @@ class Entry:
         """The size of the event's JSON, in bytes."""
         return len(self._json)
 
-    async def scoped(self, scope: Scope) -> Entry:
+    async def scoped(self, scope: WorkflowScope) -> EncodedEvent:
         """Return the entry without its data about workflows that the scope's user may not see."""
         if not may_reference_other_runs(self.type):
             return self
-        return Entry(await scope.event(self._event()))
+        return EncodedEvent(await scope.event(self._decode()))
 
     def frame(self, *, of_run: bool, fully: bool) -> bytes:
         """Return the event's frame.
@@ -71,7 +81,7 @@ class Entry:
         data = self._json
         if fully:
             if self._viewer_json is None:
-                self._viewer_json = json_of(redact_event(self._event(), fully=True))
+                self._viewer_json = json_of(redact_event(self._decode(), fully=True))
             data = self._viewer_json
         return self._to_frame(data, of_run)
 
@@ -80,18 +90,18 @@ class Entry:
 
         `engine` must be the stream's scoped engine, which redacts the value.
         """
-        event = redact_event(self._event(), fully=fully)
+        event = redact_event(self._decode(), fully=fully)
         return self._to_frame(json_of(await engine.whole(event)), of_run)
 
-    def _event(self) -> Event:
+    def _decode(self) -> Event:
         """Rebuild the event from the cached JSON."""
-        return Event.model_validate_json(self._json).model_copy(update={"_annexes": self._annexes})
+        return Event.model_validate_json(self._json).model_copy(update={"_type_metadata": self._type_metadata})
 
     def _to_frame(self, data: bytes, of_run: bool) -> bytes:
         return b"id: %d\ndata: %b\n\n" % (self.number if of_run else self.cursor, data)
 
 
-class Batch:
+class EventBatch:
     """Events that are sent together. All streams that receive the batch share its encoded chunks.
 
     Attributes:
@@ -100,14 +110,14 @@ class Batch:
         has_previews: whether any entry has only a preview of a large value.
     """
 
-    def __init__(self, entries: list[Entry]) -> None:
+    def __init__(self, entries: list[EncodedEvent]) -> None:
         self.entries = entries
         self.size = sum(entry.size for entry in entries)
         self.has_previews = any(entry.has_preview for entry in entries)
         self._chunk_by_variant: dict[tuple[bool, bool], bytes] = {}
 
     def chunk(self, *, of_run: bool, fully: bool) -> bytes:
-        """Return the joined frames, as `Entry.frame` makes them. Events about deleted runs are omitted."""
+        """Return the joined frames, as `EncodedEvent.frame` makes them. Events about deleted runs are omitted."""
         variant = of_run, fully
         if variant not in self._chunk_by_variant:
             frames = [entry.frame(of_run=of_run, fully=fully) for entry in self.entries if entry.run_id]

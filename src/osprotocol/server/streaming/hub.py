@@ -2,7 +2,7 @@
 
 Without the hub, each stream would read and encode the same events. A route calls `Hub.subscribe`, the hub puts batches
 of new events into the `Subscription`, and the response (`stream.py`) sends them and finally calls `Hub.unsubscribe`. An
-idle hub publishes an event immediately; under load, it publishes at most every `Pace.batch_s`.
+idle hub publishes an event immediately; under load, it publishes at most every `StreamIntervals.batch_s`.
 
 The hub does not filter by permissions when it publishes. Each stream does that for its *principal* (the authenticated
 caller), with `Hub.visible_events` and `Hub.scope_of`. A *cursor* is an event's position among the events of all runs.
@@ -23,9 +23,9 @@ from osprotocol.engine import Engine
 from osprotocol.errors import EngineClosedError, RunNotFoundError, StoreError, TooManyRequestsError
 from osprotocol.protocol.events import Event
 from osprotocol.server.auth.permissions import Principal
-from osprotocol.server.auth.scope import Scope
+from osprotocol.server.auth.scope import WorkflowScope
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.streaming.frames import Batch, Entry
+from osprotocol.server.streaming.frames import EncodedEvent, EventBatch
 from osprotocol.server.streaming.subscription import Subscription
 
 _MAX_CACHED_RUNS = 10_000
@@ -34,11 +34,11 @@ _READ_RETRY_S = 1.0
 _RETRY_AFTER_S = 5
 """The ``Retry-After`` for a client that is rejected because too many streams are open."""
 
-E = TypeVar("E", Entry, Event)
+E = TypeVar("E", EncodedEvent, Event)
 
 
 @dataclass(frozen=True, slots=True)
-class Pace:
+class StreamIntervals:
     """The intervals of live streams, in seconds.
 
     Attributes:
@@ -68,22 +68,22 @@ class Hub:
 
     Attributes:
         sent: the number of events and log lines sent to streams so far.
-        resets: the number of streams that were reset so far because they fell too far behind.
+        reset_count: the number of streams that were reset so far because they fell too far behind.
         errors: the error log of the hub and its streams.
     """
 
-    def __init__(self, engine: Engine, settings: ServerSettings, pace: Pace | None = None) -> None:
+    def __init__(self, engine: Engine, settings: ServerSettings, pace: StreamIntervals | None = None) -> None:
         self._engine = engine
         self._settings = settings
-        self.pace = pace or Pace()
+        self.intervals = pace or StreamIntervals()
         self.sent = 0
-        self.resets = 0
+        self.reset_count = 0
         self._subscriptions: set[Subscription] = set()
         self._workflow_by_run: dict[str, str] = {}
         """A cache for `visible_events`, by run id. When it is full, the oldest entry is evicted."""
-        self._head = 0
+        self._head_cursor = 0
         """The cursor of the newest event that the hub has read, or at which it began to read."""
-        self._pending: list[Entry] = []
+        self._pending: list[EncodedEvent] = []
         """The events that have been read but not yet published."""
         self._flush_handle: asyncio.Handle | None = None
         self._flushed_at = 0.0
@@ -92,7 +92,7 @@ class Hub:
         self.errors = ErrorLog("osprotocol.server")
 
     @property
-    def streams(self) -> int:
+    def stream_count(self) -> int:
         """The number of open streams."""
         return len(self._subscriptions)
 
@@ -125,7 +125,7 @@ class Hub:
         if self._is_closed:
             subscription.finish()
         elif self._reader_task is None:
-            self._head = head
+            self._head_cursor = head
             self._reader_task = start_task(self._read_loop())
         return subscription
 
@@ -162,10 +162,10 @@ class Hub:
         while True:
             try:
                 # Start one event before the head, so that the engine notices if a failover has lost that event.
-                events = cast(AsyncGenerator[Event, None], self._engine.events(None, max(0, self._head - 1)))
+                events = cast(AsyncGenerator[Event, None], self._engine.events(None, max(0, self._head_cursor - 1)))
                 async with aclosing(events):
                     async for event in events:
-                        if event.cursor > self._head:
+                        if event.cursor > self._head_cursor:
                             self._enqueue(event)
             except EngineClosedError:
                 self._finish_all()
@@ -178,14 +178,14 @@ class Hub:
 
     def _enqueue(self, event: Event) -> None:
         """Add an event to the next batch, and schedule `_flush` unless it is already scheduled."""
-        self._head = event.cursor
+        self._head_cursor = event.cursor
         try:
-            self._pending.append(Entry(event))
+            self._pending.append(EncodedEvent(event))
         except Exception as error:  # noqa: BLE001 - a stalled stream is worse than an omitted event
             self.errors.report(f"live streams leave out an event of run {event.run_id}", error)
         if self._flush_handle is None:
             loop = asyncio.get_running_loop()
-            wait_s = self._flushed_at + self.pace.batch_s - monotonic_s()
+            wait_s = self._flushed_at + self.intervals.batch_s - monotonic_s()
             # Events of one commit are read in one iteration of the event loop, so they are sent together too.
             self._flush_handle = loop.call_soon(self._flush) if wait_s <= 0 else loop.call_later(wait_s, self._flush)
 
@@ -193,21 +193,21 @@ class Hub:
         """Publish the pending events. Subscriptions to the same run share a batch, as do those to all runs."""
         entries, self._pending, self._flush_handle = self._pending, [], None
         self._flushed_at = monotonic_s()
-        entries_by_run = {subscription.run_id: list[Entry]() for subscription in self._subscriptions}
+        entries_by_run = {subscription.run_id: list[EncodedEvent]() for subscription in self._subscriptions}
         for entry in entries:
             if entry.run_id in entries_by_run:
                 entries_by_run[entry.run_id].append(entry)
         # The key None stands for subscriptions to all runs, which get every entry.
         batch_by_run = {
-            run_id: Batch(selected) for run_id, selected in {**entries_by_run, None: entries}.items() if selected
+            run_id: EventBatch(selected) for run_id, selected in {**entries_by_run, None: entries}.items() if selected
         }
         for subscription in self._subscriptions:
             if subscription.run_id in batch_by_run:
                 subscription.put(batch_by_run[subscription.run_id])
 
-    def scope_of(self, principal: Principal) -> Scope:
+    def scope_of(self, principal: Principal) -> WorkflowScope:
         """Return the scope that removes other workflows from the events that a principal sees."""
-        return Scope(self._engine, principal)
+        return WorkflowScope(self._engine, principal)
 
     async def visible_events(self, principal: Principal, events: Iterable[E]) -> list[E]:
         """Return the events that a principal may see. Events about deleted runs are omitted."""

@@ -2,8 +2,8 @@
 
 `routes/events.py` subscribes to the hub, and then returns an `EventStream`. The stream first *catches up*: it reads the
 events that the client lacks from the store, in pages. Then it goes *live*, and sends the batches that the hub has put
-into its subscription. Because the subscription comes first, no event is missed, and `_unsent` drops the events that
-arrive both ways.
+into its subscription. Because the subscription comes first, no event is missed, and `_take_unsent` drops the events
+that arrive both ways.
 
 A stream of a single run also sends the run's log lines and parts. A *chunk* is the bytes of one write, and the
 *principal* is the authenticated caller. `frames.py` has the wire format.
@@ -31,8 +31,8 @@ from osprotocol.server.auth.scoped_engine import ScopedEngine
 from osprotocol.server.streaming.frames import (
     HEARTBEAT,
     MEDIA_TYPE,
-    Batch,
-    Entry,
+    EncodedEvent,
+    EventBatch,
     control_frame,
     item_frames,
     log_frames,
@@ -41,9 +41,9 @@ from osprotocol.server.streaming.frames import (
 from osprotocol.server.streaming.hub import Hub
 from osprotocol.server.streaming.subscription import Subscription
 
-_PAGE = 200
+_PAGE_SIZE = 200
 """How many events or log lines are read from the store at a time."""
-_STUCK_S = 10.0
+_DRAIN_TIMEOUT_S = 10.0
 """How long a stream that is ending waits for the client to accept the remaining data."""
 _PREAMBLE = b"retry: 1000\n\n"
 """Makes a browser's ``EventSource`` wait one second before it reconnects."""
@@ -95,14 +95,14 @@ class EventStream(Response):
         self._subscription = subscription
         self._run_id = subscription.run_id
         self._scope = hub.scope_of(subscription.principal)
-        self._fully = sees_redacted(subscription.principal)
+        self._redacts_fully = sees_redacted(subscription.principal)
         """Whether to redact fully, because the principal has only the viewer role."""
-        self._rights_change = rights_change
-        self._is_unchanged = is_unchanged
+        self._wait_for_rights_change = rights_change
+        self._rights_are_unchanged = is_unchanged
         self._after = after
         self._status = status
         self._logs_after = logs_after
-        self._previews = previews
+        self._sends_previews = previews
         self._parts_task: asyncio.Task[None] | None = None
         self.init_headers(_HEADERS)
 
@@ -111,7 +111,7 @@ class EventStream(Response):
         coroutines = (
             self._send_all(send),
             _wait_for_disconnect(receive),
-            self._rights_change(),
+            self._wait_for_rights_change(),
             self._subscription.finished.wait(),
         )
         tasks = sending, disconnected, rights_changed, _ = [start_task(coroutine) for coroutine in coroutines]
@@ -120,7 +120,7 @@ class EventStream(Response):
             self._subscription.finish()
             # Let the sender finish, but not forever. A client that has stopped reading blocks it, and the stream would
             # keep counting against the limit on open streams.
-            await asyncio.wait((sending, disconnected), timeout=_STUCK_S, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((sending, disconnected), timeout=_DRAIN_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
             # Raise the error of a task that has failed.
             for task in (sending, rights_changed):
                 if task.done():
@@ -146,7 +146,7 @@ class EventStream(Response):
 
     async def _send(self, send: Send, chunk: bytes) -> None:
         """Send a chunk, or end the stream instead if the principal's rights have changed."""
-        if await self._is_unchanged():
+        if await self._rights_are_unchanged():
             await send({"type": "http.response.body", "body": chunk, "more_body": True})
         else:
             self._subscription.finish()
@@ -169,13 +169,13 @@ class EventStream(Response):
             async for chunk in self._catch_up():
                 yield chunk
             sent_at = monotonic_s()
-            async for chunk in self._live_of_all() if self._run_id is None else self._live_of_run(self._run_id):
+            async for chunk in self._follow_all_runs() if self._run_id is None else self._follow_run(self._run_id):
                 # The live generators yield an empty chunk when they have nothing to send, which allows for a heartbeat.
-                if chunk or monotonic_s() - sent_at >= self._hub.pace.heartbeat_s:
+                if chunk or monotonic_s() - sent_at >= self._hub.intervals.heartbeat_s:
                     yield chunk or HEARTBEAT
                     sent_at = monotonic_s()
         except _TooSlowError:
-            self._hub.resets += 1
+            self._hub.reset_count += 1
             yield control_frame("reset", reason="too-slow")
         except RunNotFoundError:  # the run was deleted, maybe before its last events were read here
             yield control_frame("reset", reason="history-gone")
@@ -187,9 +187,9 @@ class EventStream(Response):
         """Yield the stored events that the client lacks, until the subscription can take over."""
         while not self._subscription.finished.is_set():
             started_s = monotonic_s()
-            events = await self._engine.read_events(self._run_id, self._after, _PAGE)
-            batch = await self._unsent(Batch([Entry(event) for event in events]))
-            chunks = self._frames(batch)
+            events = await self._engine.read_events(self._run_id, self._after, _PAGE_SIZE)
+            batch = await self._take_unsent(EventBatch([EncodedEvent(event) for event in events]))
+            chunks = self._encode_batch(batch)
             # Build the first chunk before taking the time, so that `took_s` includes encoding but not sending.
             first = await anext(chunks)
             took_s = monotonic_s() - started_s
@@ -197,28 +197,28 @@ class EventStream(Response):
                 yield first
             async for chunk in chunks:
                 yield chunk
-            if len(events) == _PAGE:
+            if len(events) == _PAGE_SIZE:
                 # Neither reading from SQLite nor sending to a fast client suspends this task, so a long history would
                 # block the event loop. Sleeping as long as the page took limits it to half of the loop's time.
                 await asyncio.sleep(took_s)
             elif self._subscription.go_live():
                 return
 
-    async def _live_of_all(self) -> AsyncIterator[bytes]:
+    async def _follow_all_runs(self) -> AsyncIterator[bytes]:
         """Yield the events of all runs from now on. A chunk may be empty."""
         while not self._subscription.finished.is_set():
-            async for chunk in self._frames(await self._next(self._hub.pace.heartbeat_s)):
+            async for chunk in self._encode_batch(await self._next_batch(self._hub.intervals.heartbeat_s)):
                 yield chunk
 
-    async def _live_of_run(self, run_id: str) -> AsyncIterator[bytes]:
+    async def _follow_run(self, run_id: str) -> AsyncIterator[bytes]:
         """Yield the run's events and new log lines from now on, until it ends. A chunk may be empty."""
         # Log lines do not pass through the hub, so they are polled: often while the run is active, and rarely while it
         # is idle. The first poll is immediate.
-        pace, polled_at, poll_s = self._hub.pace, 0.0, 0.0
+        pace, polled_at, poll_s = self._hub.intervals, 0.0, 0.0
         while self._status not in FINAL_STATUSES:
             if self._subscription.finished.is_set():
                 return
-            async for chunk in self._frames(await self._next(poll_s)):
+            async for chunk in self._encode_batch(await self._next_batch(poll_s)):
                 poll_s = pace.log_s if chunk else poll_s
                 yield chunk
             if monotonic_s() - polled_at >= poll_s:
@@ -235,7 +235,7 @@ class EventStream(Response):
             await asyncio.wait((self._parts_task,))
         yield control_frame("end", status=self._status)
 
-    async def _next(self, timeout_s: float) -> Batch:
+    async def _next_batch(self, timeout_s: float) -> EventBatch:
         """Return the unsent events of the next published batch; an empty batch after the timeout.
 
         Raises:
@@ -244,9 +244,9 @@ class EventStream(Response):
         batch = await self._subscription.next(timeout_s)
         if self._subscription.is_behind:
             raise _TooSlowError
-        return Batch([]) if batch is None else await self._unsent(batch)
+        return EventBatch([]) if batch is None else await self._take_unsent(batch)
 
-    async def _unsent(self, batch: Batch) -> Batch:
+    async def _take_unsent(self, batch: EventBatch) -> EventBatch:
         """Return the events of a batch that the client lacks and that the principal may see.
 
         This also advances `_after` past the batch and updates `_status`, so the caller must send the result.
@@ -254,44 +254,44 @@ class EventStream(Response):
         of_run, principal = self._run_id is not None, self._subscription.principal
         position = attrgetter("number" if of_run else "cursor")
         if not batch.entries or position(batch.entries[-1]) <= self._after:
-            return Batch([])
+            return EventBatch([])
         previous_after, self._after = self._after, position(batch.entries[-1])
         # Build a new batch only if some events were already sent, or the principal is limited to certain workflows.
         # Otherwise keep the hub's batch, whose encoded bytes are shared with other streams.
         if position(batch.entries[0]) <= previous_after or principal.workflows is not None:
-            batch = Batch(
+            batch = EventBatch(
                 await self._hub.visible_events(
                     principal, [entry for entry in batch.entries if position(entry) > previous_after]
                 )
             )
         if principal.workflows is not None:
-            batch = Batch([await entry.scoped(self._scope) for entry in batch.entries])
+            batch = EventBatch([await entry.scoped(self._scope) for entry in batch.entries])
         if of_run:
             self._status = next((entry.status for entry in reversed(batch.entries) if entry.status), self._status)
         self._hub.sent += len(batch.entries)
         return batch
 
-    async def _frames(self, batch: Batch) -> AsyncIterator[bytes]:
+    async def _encode_batch(self, batch: EventBatch) -> AsyncIterator[bytes]:
         """Yield a batch as at least one chunk, which may be empty.
 
         If large values must be loaded, each event is a chunk of its own, so that only one such value is in memory at a
         time.
         """
         of_run = self._run_id is not None
-        if self._previews or not batch.has_previews:
-            yield batch.chunk(of_run=of_run, fully=self._fully)
+        if self._sends_previews or not batch.has_previews:
+            yield batch.chunk(of_run=of_run, fully=self._redacts_fully)
             return
         for entry in batch.entries:
             if not entry.run_id:  # its run was deleted
                 yield b""
             elif entry.has_preview:
-                yield await entry.whole_frame(self._engine, of_run=of_run, fully=self._fully)
+                yield await entry.whole_frame(self._engine, of_run=of_run, fully=self._redacts_fully)
             else:
-                yield entry.frame(of_run=of_run, fully=self._fully)
+                yield entry.frame(of_run=of_run, fully=self._redacts_fully)
 
     async def _new_log_frames(self, run_id: str) -> bytes:
         """Return frames for the next page of the run's unsent log lines; empty if there are none."""
-        lines = await self._engine.logs(run_id, self._logs_after, _PAGE)
+        lines = await self._engine.logs(run_id, self._logs_after, _PAGE_SIZE)
         if lines:
             self._logs_after = lines[-1].number
         self._hub.sent += len(lines)
@@ -334,7 +334,7 @@ class ItemStream(EventStream):
         """Yield heartbeats until the stream ends."""
         while not self._subscription.finished.is_set():
             try:
-                await asyncio.wait_for(self._subscription.finished.wait(), self._hub.pace.heartbeat_s)
+                await asyncio.wait_for(self._subscription.finished.wait(), self._hub.intervals.heartbeat_s)
             except TimeoutError:
                 yield HEARTBEAT
 

@@ -14,7 +14,7 @@ from collections import deque
 from contextlib import suppress
 
 from osprotocol.server.auth.permissions import Principal
-from osprotocol.server.streaming.frames import Batch
+from osprotocol.server.streaming.frames import EventBatch
 
 MAX_BUFFERED_EVENTS = 1_000
 MAX_BUFFERED_BYTES = 1_048_576
@@ -37,10 +37,10 @@ class Subscription:
         self.is_live = False
         self.is_behind = False
         self.finished = asyncio.Event()
-        self._buffer: deque[Batch] = deque()
+        self._buffer: deque[EventBatch] = deque()
         self._wakeup = asyncio.Event()
 
-    def put(self, batch: Batch) -> None:
+    def put(self, batch: EventBatch) -> None:
         """Buffer a batch. On overflow, drop the buffer and end the stream if it is live."""
         if self.is_behind:
             return
@@ -70,7 +70,7 @@ class Subscription:
         self.is_live, self.is_behind = not self.is_behind, False
         return self.is_live
 
-    async def next(self, timeout_s: float) -> Batch | None:
+    async def next(self, timeout_s: float) -> EventBatch | None:
         """Return the next batch, waiting for it if necessary.
 
         Return None after the timeout, or if `finish` or an overflow interrupts the wait.

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._engine.views.stream import StreamReader
 from osprotocol._lifecycle.policy import Policy, parse_policy
 from osprotocol._lifecycle.state import Event
+from osprotocol._services.incidents.health_snapshot import read_health_snapshot
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import read_survey
 from osprotocol._sqlite.reader import SqliteReader
 from osprotocol.protocol._stream import StreamItem
 from tests.lab.sim.account import NOTICED_US
@@ -435,7 +435,7 @@ def remaining_parts(ledger: Ledger) -> Iterator[str]:
 def miscounted_failures(ledger: Ledger) -> Iterator[str]:
     """The incidents count each failed run that nobody has retried, once, even after `keep` or a prune."""
     [(now,)] = ledger.world.rows("SELECT coalesce(max(at), 0) FROM journal")
-    survey = read_survey(SqliteReader(Path("simulated"), ledger.world.reader), now, lambda worker: True)
+    survey = read_health_snapshot(SqliteReader(Path("simulated"), ledger.world.reader), now, lambda worker: True)
     counted = sum(one.count for one in find_incidents(survey) if one.kind == "failed")
     runs = ledger.books.runs.values()
     failed = {run.id for run in runs if run.status == "failed" and run.parent is None}

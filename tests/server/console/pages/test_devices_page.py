@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from osprotocol.server.console.pages.devices import device_name
-from osprotocol.server.console.static_files import MANIFEST
+from osprotocol.server.console.static_files import RESPONSE_BY_PATH
 from osprotocol.server.outbound.push import public_key
 from osprotocol.server.serve import make_known
 from tests.server.console.reading import form_in
@@ -32,7 +32,7 @@ async def test_a_phone_can_install_the_console() -> None:
         assert answer.headers["content-type"] == "application/manifest+json"
         told = answer.json()
         assert (told["start_url"], told["display"]) == ("/inbox", "standalone")
-        assert all(icon["src"].removeprefix("/static/") in MANIFEST for icon in told["icons"])
+        assert all(icon["src"].removeprefix("/static/") in RESPONSE_BY_PATH for icon in told["icons"])
         worker = await http.get("/worker.js")
         assert worker.headers["content-type"].startswith("text/javascript")
         assert worker.headers["cache-control"] == "no-store"

@@ -74,7 +74,7 @@ async def test_a_search_that_takes_too_long_leads_to_the_list(monkeypatch: pytes
             await asyncio.Event().wait()
 
         monkeypatch.setattr(type(made.client._engine), "list_runs", endless)
-        monkeypatch.setattr("osprotocol.server.console.pages.find._SEARCH_S", 0.001)
+        monkeypatch.setattr("osprotocol.server.console.pages.find._SEARCH_TIMEOUT_S", 0.001)
         page = (await browser.get("/find?q=rare")).text
         assert "Search all runs, which takes a while" in text_of(page)
         assert "No results" not in page

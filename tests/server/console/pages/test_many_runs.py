@@ -10,7 +10,7 @@ import httpx2
 import pytest
 
 from osprotocol import Context, RunStatus, workflow
-from osprotocol.server.console.pages import many
+from osprotocol.server.console.pages import bulk_actions
 from tests.server.console.reading import form_in
 from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
@@ -191,7 +191,7 @@ async def test_many_runs_are_changed_in_portions_that_are_counted_together(monke
     """Each answer has a form for the next portion, until there are no more."""
     async with world() as made:
         runs = [await made.start("operator", "guarded", f"topic {number}") for number in range(5)]
-        monkeypatch.setattr(many, "PORTION", 2)
+        monkeypatch.setattr(bulk_actions, "BATCH_SIZE", 2)
         browser = await made.browser("operator")
         page = (await choose_all(browser, "since=24h", "pause")).text
         assert "<h1>2 runs paused so far</h1>" in page
@@ -204,7 +204,7 @@ async def test_many_runs_are_changed_in_portions_that_are_counted_together(monke
 @pytest.mark.parametrize("are_marked", [True, False], ids=["marked", "all that match"])
 async def test_runs_are_retried_oldest_first(monkeypatch: pytest.MonkeyPatch, are_marked: bool) -> None:
     """Although the list has the newest first, and also from one portion to the next."""
-    monkeypatch.setattr(many, "PORTION", 2)
+    monkeypatch.setattr(bulk_actions, "BATCH_SIZE", 2)
     async with world() as made:
         failed = [await made.start("operator", "breaking", "it") for _ in range(4)]
         browser = await made.browser("operator")

@@ -17,7 +17,7 @@ from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Field as Shown
 from osprotocol.server.console.schema_forms.fields import Form
 from osprotocol.server.console.schema_forms.parsing import ParsedForm
-from osprotocol.server.console.schema_forms.parsing import read as read_form
+from osprotocol.server.console.schema_forms.parsing import parse_form as read_form
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 
 

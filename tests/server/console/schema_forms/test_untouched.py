@@ -12,7 +12,7 @@ import pytest
 from pydantic import BaseModel, Field, SecretStr
 
 from osprotocol._lifecycle.edits import Editable
-from osprotocol._text.numbers import Mark
+from osprotocol._text.numbers import DecimalMark
 from osprotocol._values.edits.unchanged_parts import with_notes_of, zones_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.codec import Codec
@@ -21,14 +21,14 @@ from osprotocol._values.type_metadata import notes_in
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Form
-from osprotocol.server.console.schema_forms.parsing import ParsedForm, read
+from osprotocol.server.console.schema_forms.parsing import ParsedForm, parse_form
 from osprotocol.server.console.schema_forms.prefill import HIDDEN
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from tests.server.console.models import exactly, generated, with_defaults
 from tests.server.console.reading import form_in
 
 SEEDS = range(100)
-MARKS: tuple[Mark, ...] = (".", ",", None)
+MARKS: tuple[DecimalMark, ...] = (".", ",", None)
 PAGE = environment.from_string('{% import "_form.html" as draw %}<form action="/">{{ draw.fields(root) }}</form>')
 
 
@@ -45,11 +45,11 @@ def sent_back(form: Form) -> Entries:
     return entries
 
 
-def submit(schema: Any, known: Any = ABSENT, mark: Mark = ".", **typed: str) -> ParsedForm:
+def submit(schema: Any, known: Any = ABSENT, mark: DecimalMark = ".", **typed: str) -> ParsedForm:
     """Type into some inputs, and send the form. Names have ``__`` for ``/``."""
     entries = sent_back(Form(schema, known=known, mark=mark))
     entries |= {f"v/{name.replace('__', '/')}": [text] for name, text in typed.items()}
-    return read(Form(schema, entries, known=known, mark=mark), is_typed=True)
+    return parse_form(Form(schema, entries, known=known, mark=mark), is_typed=True)
 
 
 def object_of(**properties: Any) -> dict[str, Any]:
@@ -119,14 +119,14 @@ KNOWN_ROWS = [{"n": number, "at": f"2030-01-01T00:00:00.00000{number}Z", "other"
 def test_rows_keep_their_values_when_another_one_is_removed() -> None:
     """They are known by their first position."""
     entries = Form(ROWS, known=KNOWN_ROWS).edited("remove:v/0")
-    assert read(Form(ROWS, entries, known=KNOWN_ROWS)).value == KNOWN_ROWS[1:]
+    assert parse_form(Form(ROWS, entries, known=KNOWN_ROWS)).value == KNOWN_ROWS[1:]
 
 
 def test_a_new_row_inherits_nothing_from_a_removed_one() -> None:
     """Not even what the form has no field for."""
     entries = Form(ROWS, Form(ROWS, known=KNOWN_ROWS).edited("remove:v/1"), known=KNOWN_ROWS).edited("add:v")
     assert entries is not None
-    assert read(Form(ROWS, entries | {"v/2/n": ["9"]}, known=KNOWN_ROWS)).value == [KNOWN_ROWS[0], {"n": 9}]
+    assert parse_form(Form(ROWS, entries | {"v/2/n": ["9"]}, known=KNOWN_ROWS)).value == [KNOWN_ROWS[0], {"n": 9}]
 
 
 def test_a_time_keeps_its_zone_on_another_date() -> None:
@@ -136,7 +136,7 @@ def test_a_time_keeps_its_zone_on_another_date() -> None:
     editable, payload = Editable(Meeting, text), decode(text)
     start = {"known": payload, "zones": zones_in(payload, notes_in(text))}
     entries = sent_back(Form(editable.schema, **start)) | {"v/at": ["2030-12-01T09:00"]}
-    got = editable.load(with_notes_of(text, encode(read(Form(editable.schema, entries, **start)).value))).at
+    got = editable.load(with_notes_of(text, encode(parse_form(Form(editable.schema, entries, **start)).value))).at
     assert (got, got.tzinfo) == (dt.datetime(2030, 12, 1, 9, tzinfo=berlin), berlin)
 
 
@@ -184,7 +184,7 @@ def test_a_new_time_zone_keeps_the_fraction_of_a_second() -> None:
     """The picker does not show it."""
     schema, known = {"type": "string", "format": "date-time"}, "2030-01-15T09:30:00.123456Z"
     form = Form(schema, {"v": ["2030-01-15T09:30"], "v#zone": ["Europe/Berlin"]}, known=known)
-    assert read(form).value == "2030-01-15T09:30:00.123456+01:00"
+    assert parse_form(form).value == "2030-01-15T09:30:00.123456+01:00"
 
 
 class Price(BaseModel):

@@ -14,7 +14,7 @@ from osprotocol.cli.interactive.forms import votes_and_expiry_text
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot, Waiting
 from osprotocol.server.console.rendering import notice_of
-from osprotocol.server.console.summaries.headline import headline, missing
+from osprotocol.server.console.summaries.headline import headline, request_wait_text
 from tests.server.console.histories import BEGUN, START, event, run, timeline, waits
 
 NOW = START + timedelta(hours=3)
@@ -148,7 +148,7 @@ def test_who_has_voted_or_may_not_is_not_waited_for() -> None:
     """In the console and in the terminal alike."""
     votes = ({"by": "Ann", "approved": True, "at": START},)
     asked = request(required_approvals=2, approvers=("ann", "bob", "cy"), not_by=("cy",), responses=votes)
-    assert missing(asked, NOW) == "Waiting for 1 more approval from bob, 3 h"
+    assert request_wait_text(asked, NOW) == "Waiting for 1 more approval from bob, 3 h"
     assert votes_and_expiry_text(asked) == "1 of 2 approvals; waiting for bob"
 
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, TerminalError, workflow
+from osprotocol._services.incidents.health_snapshot import HealthSnapshot
 from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import Survey
 from osprotocol._text.format import share
 from osprotocol.protocol._queues import QueueHealth, Stopped
 from osprotocol.server.console.summaries.overview import Overview, sentences
@@ -30,7 +30,7 @@ def lane(**figures):
 
 
 def incidents(**figures):
-    return find_incidents(Survey(NOW, [lane(**figures)]))
+    return find_incidents(HealthSnapshot(NOW, [lane(**figures)]))
 
 
 @workflow(name="page-renew", title="Renew {customer}")

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from osprotocol.errors import StepFailedError
-from osprotocol.errors._wording import cause_in
+from osprotocol.errors._wording import strip_step_prefix
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 from osprotocol.server.console.summaries.rows import RowDetail, row_detail_of
 from tests.server.console.histories import START, run, waits
@@ -51,5 +51,5 @@ def test_a_line_says_what_matters_now(snapshot: RunSnapshot, matter: RowDetail) 
 def test_the_cause_comes_without_the_step_before_it(step: str) -> None:
     """As our own error writes it; any other text stays."""
     error = StepFailedError("r1", step, "CardError", "step 'x' failed: y", 3)
-    assert cause_in(str(error)).startswith("CardError: step 'x' failed: y")
-    assert cause_in("ValueError: step 'a' failed: b") == "ValueError: step 'a' failed: b"
+    assert strip_step_prefix(str(error)).startswith("CardError: step 'x' failed: y")
+    assert strip_step_prefix("ValueError: step 'a' failed: b") == "ValueError: step 'a' failed: b"

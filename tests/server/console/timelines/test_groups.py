@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from osprotocol.server.console.timelines.groups import ENTRIES, MEMBERS, Group, ViewOptions, entries
+from osprotocol.server.console.timelines.groups import DEFAULT_ENTRIES, DEFAULT_GROUP_ROWS, Group, ViewOptions, entries
 from osprotocol.server.console.timelines.timeline import Bar
 from tests.server.console.histories import START
 
@@ -73,7 +73,7 @@ def test_what_failed_or_waits_stays_in_sight() -> None:
 def test_an_open_group_shows_twenty_and_then_more() -> None:
     """Never all of ten thousand at once."""
     bars = [bar(str(number)) for number in range(1, 301)]
-    assert len(one(entries(bars, ViewOptions(group="1"))).shown) == MEMBERS
+    assert len(one(entries(bars, ViewOptions(group="1"))).shown) == DEFAULT_GROUP_ROWS
     assert len(one(entries(bars, ViewOptions(group="1", rows=120))).shown) == 120
 
 
@@ -83,7 +83,7 @@ def test_a_selected_step_opens_its_group() -> None:
     group = one(entries(bars, ViewOptions(selected=bars[200])))
     assert group.is_open
     assert group.shown[-1] is bars[200]
-    assert len(group.shown) == MEMBERS + 1
+    assert len(group.shown) == DEFAULT_GROUP_ROWS + 1
 
 
 def test_a_selected_step_that_is_in_sight_moves_nothing() -> None:
@@ -96,8 +96,8 @@ def test_of_many_names_the_last_rows_are_shown() -> None:
     """With those before that failed."""
     bars = [bar(str(number), f"s{number}", "failed" if number == 7 else "completed") for number in range(1, 301)]
     found, hidden = entries(bars, ViewOptions())
-    assert found == [bars[6], *bars[-ENTRIES:]]
-    assert hidden == 300 - ENTRIES - 1
+    assert found == [bars[6], *bars[-DEFAULT_ENTRIES:]]
+    assert hidden == 300 - DEFAULT_ENTRIES - 1
     assert len(entries(bars, ViewOptions(rows=250))[0]) == 251
 
 

@@ -10,7 +10,7 @@ from osprotocol.protocol.events import Event
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.console.summaries.headline import headline
 from osprotocol.server.console.timelines.cache import TimelineCache
-from osprotocol.server.console.timelines.timeline import Timeline, clocks
+from osprotocol.server.console.timelines.timeline import Timeline, time_breakdown
 from tests.server.console.histories import BEGUN, START, at, event, timeline
 
 
@@ -213,7 +213,7 @@ def test_clocks_part_the_time() -> None:
         event(5, "run.resumed", 30),
         event(6, "request.closed", 35, key="1", requestId="r-3", outcome="approved", status="in-progress"),
     )
-    found = clocks(made, START + timedelta(seconds=40))
+    found = time_breakdown(made, START + timedelta(seconds=40))
     seconds = [part.total_seconds() for part in (found.queued, found.active, found.waiting, found.paused, found.total)]
     assert seconds == [1, 9, 10, 20, 40]
 
@@ -235,7 +235,7 @@ async def test_the_delay_between_attempts_is_not_active() -> None:
     async with testing.connect(autojump=False) as client:
         execution = await client.create_run(again).start()
         await client.clock.advance(timedelta(seconds=60))
-        found = clocks(await read(client, execution.id), to_datetime(client.clock.now()))
+        found = time_breakdown(await read(client, execution.id), to_datetime(client.clock.now()))
         assert found.total - found.active == timedelta(seconds=2)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from osprotocol.protocol.events import Event
 from osprotocol.server.console.timelines.timeline import Timeline
-from osprotocol.server.console.timelines.waterfall import Scale, idle_stretches, waterfall
+from osprotocol.server.console.timelines.waterfall import Scale, foldable_intervals, waterfall
 from tests.server.console.histories import BEGUN, START, at, event, timeline
 
 
@@ -105,7 +105,7 @@ def test_no_bar_is_too_thin_to_be_seen() -> None:
 def test_without_waits_nothing_is_folded() -> None:
     """There is nothing to cut."""
     made = steps(5)
-    assert idle_stretches(made, START, START + seconds(6)) == []
+    assert foldable_intervals(made, START, START + seconds(6)) == []
 
 
 def test_a_group_is_drawn_as_the_time_that_its_steps_take() -> None:

@@ -286,7 +286,7 @@ def _callback_url(receiver: _Receiver | None, name: str) -> tuple[str | None, ob
     try:
         if receiver is None:
             advice = "call it before the step returns"
-            raise NoClientError("callback_url() was called after its step had ended")._advising(advice)
+            raise NoClientError("callback_url() was called after its step had ended")._with_advice(advice)
         return receiver.step.callback_url(name), None
     except (OSProtocolError, TimeoutError) as error:
         return None, pack_error(error)

@@ -30,7 +30,7 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, PassedArgument, with_details
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import read_input
-from osprotocol._tracing.contexts import under
+from osprotocol._tracing.contexts import cause_under
 from osprotocol._values.identity.sets import ReorderedJson
 from osprotocol._values.json import decode
 from osprotocol.workflow import StepDefinition, Workflow
@@ -123,7 +123,7 @@ class RunCall(OperationCall):
         start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
         if state.trace_context is None:
             return start
-        return start._replace(trace_context=under(current_parent_context(state)))
+        return start._replace(trace_context=cause_under(current_parent_context(state)))
 
 
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:

@@ -26,7 +26,7 @@ from osprotocol._store.operations import Operation
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
-from osprotocol.errors import FencedError, IdempotencyConflictError, _prices
+from osprotocol.errors import FencedError, IdempotencyConflictError, _consequences
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
 
@@ -90,7 +90,7 @@ class _StartCall(RunCall):
         # The code may pass the error's text to a step, so that text must be the same in every release. The advice goes
         # into a note instead.
         error._addition = ""
-        error.add_note(_prices.ANOTHER_KEY)
+        error.add_note(_consequences.ANOTHER_KEY)
         vars(error).update(__osp_position__=self.position, __osp_terminal__=False)
         raise error
 

@@ -243,7 +243,7 @@ class RequestCall(OperationCall):
 
         `problems` has a path and a message for each validation error.
         """
-        reason = _wording.problem_list(problems)
+        reason = _wording.format_problems(problems)
         self.attempt.eviction.activate()
         self.reject_answer(request, c.RejectAnswer(self.attempt.claim.epoch, request.id, reason))
 

@@ -51,7 +51,7 @@ from osprotocol.errors import (
     InputExpiredError,
     InvalidValueError,
 )
-from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._options import parse_duration_ms
 from osprotocol.protocol.approval import ApprovalConfig
 
 _READ_AS_FIELD = "readAs"
@@ -317,7 +317,7 @@ async def ask_message(
     """
     codec: Codec[Any] = Codec(type, f"message {name!r}")
     codec.prepare()
-    timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
+    timeout_ms = parse_duration_ms(timeout, "wait_for_message.timeout", least=1)
     text = (
         check_name(name, "message name"),
         attempt.claim.state.key_root_id if message_key is None else str(message_key),
@@ -329,7 +329,7 @@ async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeo
     """Wait for a call at the branch's next position, and return the number and the value of its message."""
     codec: Codec[Any] = Codec(type, f"call {name!r}")
     codec.prepare()
-    timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
+    timeout_ms = parse_duration_ms(timeout, "wait_for_call.timeout", least=1)
     # The suffix keeps calls apart from messages of the same name. A call is always addressed to the run itself.
     text = check_name(name, "call name") + calls.SUFFIX, attempt.claim.state.key_root_id
     return await _ask_value(branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms))

@@ -22,11 +22,11 @@ from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.failures import failed_items_of
 from osprotocol._runtime.operations.callees import starts_runs, workflow_call
 from osprotocol._runtime.operations.steps.call import StepCall
-from osprotocol._text.excerpts import cut, item_details, item_text, items_in
+from osprotocol._text.excerpts import item_details, item_text, items_in, truncate_line
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.excerpts import placeholder
 from osprotocol.errors import ChildFailedError, StepFailedError
-from osprotocol.errors._wording import child_failure
+from osprotocol.errors._wording import format_child_failure
 from osprotocol.workflow import Workflow
 
 _MAX_ITEM_CHARACTERS = 60
@@ -95,10 +95,10 @@ def outcome_with_item(outcome: str, branch: Branch, workflow: Workflow[..., Any]
     texts = item_of_child(branch, workflow, arguments)
     if inner_items := items_in(error.get("details")):
         # The server recognizes this wording, and hides the text from users who may not see the child's workflow.
-        texts.append(child_failure(outcome_fields["runId"], workflow.name, f"failed at {inner_items[0]}"))
+        texts.append(format_child_failure(outcome_fields["runId"], workflow.name, f"failed at {inner_items[0]}"))
     if not texts:
         return outcome
-    return encode({**item_fields([cut("; ".join(texts), limits.ERROR_CHARACTERS)]), **outcome_fields})
+    return encode({**item_fields([truncate_line("; ".join(texts), limits.ERROR_CHARACTERS)]), **outcome_fields})
 
 
 def item_fields(items: list[str]) -> dict[str, Any]:

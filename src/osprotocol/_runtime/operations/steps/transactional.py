@@ -91,7 +91,7 @@ def check_declared_transactions() -> None:
     Raises:
         InvalidOptionError: the option of some step cannot work.
     """
-    for step, (source, is_async) in transactions.declared.items():
+    for step, (source, is_async) in transactions.source_by_step.items():
         if isinstance(source, str):
             from osprotocol._runtime.receipts import with_django
 

@@ -19,15 +19,15 @@ from django.db import connections
 from osprotocol._foundation.env_file import read_env_files
 from osprotocol._foundation.exit import flush_output
 from osprotocol._foundation.platform import system
-from osprotocol.cli import own_process
-from osprotocol.cli.app import command_in, env_files_of, invoke
-from osprotocol.cli.env_option import ALREADY_APPLIED
+from osprotocol.cli import run_as_main_program
+from osprotocol.cli.app import command_name_in, env_files_of, invoke
+from osprotocol.cli.env_option import ALREADY_APPLIED_VARIABLE
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import clean, say
-from osprotocol.django.settings import CHECK_TAG, _replaced
+from osprotocol.django.settings import CHECK_TAG, _original_by_variable
 from osprotocol.errors import InvalidOptionError
 
-_WORKERS = ("worker", "serve")
+_WORKER_COMMANDS = ("worker", "serve")
 """The commands of `osp` that start a worker."""
 
 
@@ -49,12 +49,16 @@ class Command(BaseCommand):
         # If the arguments are not those of the process, another program has called this method, and must not be
         # restarted.
         is_command_line_of_process = argv[1:] == sys.argv[1:]
-        # `ALREADY_APPLIED` is set in the restarted process, so it restarts only once.
-        if is_command_line_of_process and ALREADY_APPLIED not in os.environ and (paths := env_files_of(arguments)):
+        # `ALREADY_APPLIED_VARIABLE` is set in the restarted process, so it restarts only once.
+        if (
+            is_command_line_of_process
+            and ALREADY_APPLIED_VARIABLE not in os.environ
+            and (paths := env_files_of(arguments))
+        ):
             self._restart_with(paths)
         # Only workers run all of the project's checks. Other commands must be quick, and work while the project has a
         # problem.
-        runs_all_checks = command_in(arguments) in _WORKERS and not options.skip_checks
+        runs_all_checks = command_name_in(arguments) in _WORKER_COMMANDS and not options.skip_checks
         try:
             self.check(tags=None if runs_all_checks else [CHECK_TAG], fail_level=checks.ERROR)
         except CommandError as error:
@@ -63,7 +67,7 @@ class Command(BaseCommand):
             raise SystemExit(ExitCode.USAGE) from None
         connections.close_all()  # The checks and imports may have opened database connections.
         # This runs `osp` as the main program of the process, and exits.
-        own_process(arguments)
+        run_as_main_program(arguments)
 
     def _restart_with(self, env_files: list[str]) -> NoReturn:
         """Replace this process with the same command line, with the variables of `env_files` added to its environment.
@@ -72,12 +76,12 @@ class Command(BaseCommand):
         """
         # First restore the variables that `django/settings.py` has overwritten, since those values are not from the
         # real environment.
-        for name, original in _replaced.items():
+        for name, original in _original_by_variable.items():
             os.environ.pop(name, None)
             if original is not None:
                 os.environ[name] = original
         try:
-            environment = {**os.environ, **read_env_files(env_files), ALREADY_APPLIED: "1"}
+            environment = {**os.environ, **read_env_files(env_files), ALREADY_APPLIED_VARIABLE: "1"}
         except InvalidOptionError as error:
             say(f"osp: {clean(error)}")
             raise SystemExit(ExitCode.USAGE) from None

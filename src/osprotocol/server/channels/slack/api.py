@@ -17,7 +17,7 @@ from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.retry_after import retry_after_us
 from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, message_of
-from osprotocol.server.channels.threads import in_thread
+from osprotocol.server.channels.threads import run_in_daemon_thread
 from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 from osprotocol.server.settings import SlackSettings
 
@@ -45,7 +45,7 @@ class CallError(Exception):
         self.problem, self.is_final = problem, is_final
 
 
-class Slack:
+class SlackClient:
     """A client that calls the Web API as the Slack app. It is also the sender of the channel ``slack``.
 
     Args:
@@ -66,7 +66,7 @@ class Slack:
         from slack_sdk import WebClient
 
         self.settings, self._now = settings, now
-        self._limited_until: dict[str, int] = {}
+        self._limited_until_by_method: dict[str, int] = {}
         self.logger = logging.getLogger("osprotocol.slack")
         self.logger.disabled = True
         # The empty `retry_handlers` turns off the SDK's own retries.
@@ -78,7 +78,7 @@ class Slack:
 
     def limited_until(self, method: str) -> int | None:
         """Return the instant until which Slack rate-limits a method; None if it may be called."""
-        until = self._limited_until.get(method, 0)
+        until = self._limited_until_by_method.get(method, 0)
         return until if until > self._now() else None
 
     async def call(self, method: str, **fields: Any) -> dict[str, Any]:
@@ -87,7 +87,7 @@ class Slack:
         Raises:
             CallError: the call failed.
         """
-        return await in_thread(lambda: self._call(method, fields), "osprotocol-slack")
+        return await run_in_daemon_thread(lambda: self._call(method, fields), "osprotocol-slack")
 
     def send(self, to: str, message: NotificationMessage) -> str | None:
         """Post a message to the Slack channel or member `to`, blocking. Return why that failed, or None on success.
@@ -112,7 +112,7 @@ class Slack:
             wait_us = retry_after_us(error.response.headers, self._now())
             if wait_us is not None or error.response.status_code == HTTPStatus.TOO_MANY_REQUESTS:
                 until = self._now() + (_DEFAULT_RETRY_AFTER_US if wait_us is None else wait_us)
-                self._limited_until[method] = max(until, self._limited_until.get(method, 0))
+                self._limited_until_by_method[method] = max(until, self._limited_until_by_method.get(method, 0))
                 raise CallError(RATE_LIMITED, is_final=False) from None
             error_code = str(error.response.get("error"))[:_MAX_ERROR_CHARACTERS]
             # Slack rejects a call with HTTP 200 and an error code in the body. Any other status counts as temporary.

@@ -13,7 +13,7 @@ from typing import Any, cast
 from slack_sdk.socket_mode.builtin.client import SocketModeClient
 
 
-class _Ending:
+class _EofRaisingSocket:
     """A wrapper around a socket whose `recv` raises `ConnectionResetError` at the end of the stream."""
 
     def __init__(self, socket: SSLSocket) -> None:
@@ -29,12 +29,12 @@ class _Ending:
         return data
 
 
-class Connection(SocketModeClient):
-    """The SDK's Socket Mode client, with the socket of each connection wrapped in `_Ending`."""
+class EofAwareClient(SocketModeClient):
+    """The SDK's Socket Mode client, with the socket of each connection wrapped in `_EofRaisingSocket`."""
 
     def connect(self) -> None:
         """Open a new connection and wrap its socket. The SDK also calls this to reconnect."""
         super().connect()
         session = self.current_session
         if session is not None and session.sock is not None:
-            session.sock = cast(SSLSocket, _Ending(session.sock))
+            session.sock = cast(SSLSocket, _EofRaisingSocket(session.sock))

@@ -26,7 +26,13 @@ from osprotocol.server.auth.permissions import Permission, Principal
 from osprotocol.server.channels.messages import prompt_of
 from osprotocol.server.channels.slack.api import CallError
 from osprotocol.server.channels.slack.message_sync import MessageSync
-from osprotocol.server.channels.slack.messages import Message, Version, notice, reason_view, version_in
+from osprotocol.server.channels.slack.messages import (
+    RequestVersion,
+    SlackMessage,
+    notice,
+    parse_version,
+    rejection_modal,
+)
 from osprotocol.server.console.pages.slack import PATH as CONFIRM_PATH
 from osprotocol.server.eligibility import denial_text
 from osprotocol.server.routes.requests import vote
@@ -47,7 +53,7 @@ _log = logging.getLogger("osprotocol.server")
 class _NoVoteError(Exception):
     """The Slack account cannot vote yet. `message` tells the person what to do."""
 
-    def __init__(self, message: Message) -> None:
+    def __init__(self, message: SlackMessage) -> None:
         super().__init__(message.text)
         self.message = message
 
@@ -61,16 +67,16 @@ class Click(NamedTuple):
         version: the request, in the version that the message showed.
         approved: True for Approve, False for the submitted modal, and None for Reject, which only opens the modal.
         reason: the reason that was entered in the modal; None if there is none.
-        trigger: Slack's ``trigger_id``, which allows opening a modal within three seconds; "" for the modal itself.
+        trigger_id: Slack's ``trigger_id``, which allows opening a modal within three seconds; "" for the modal itself.
         message: the ID (``ts``) of the message with the button; "" for the modal.
     """
 
     member: str
     channel: str
-    version: Version
+    version: RequestVersion
     approved: bool | None
     reason: str | None = None
-    trigger: str = ""
+    trigger_id: str = ""
     message: str = ""
 
 
@@ -86,22 +92,22 @@ def parse_click(payload: dict[str, Any]) -> Click | None:
             "actions": [{"action_id": "approve" | "reject" as verb, "value": str(value)}],
         }:
             approved = True if verb == "approve" else None
-            return Click(member, channel, version_in(value), approved, trigger=trigger, message=message)
+            return Click(member, channel, parse_version(value), approved, trigger_id=trigger, message=message)
         case {
             "type": "view_submission",
             "user": {"id": str(member)},
             "view": {"callback_id": "reject", "private_metadata": str(metadata), "state": {"values": values}},
         }:
-            # `reason_view` stored these in the modal, and Slack sends them back.
+            # `rejection_modal` stored these in the modal, and Slack sends them back.
             request_id, seen, channel = decode(metadata)
             # Slack keys the inputs by block ID and then by action ID. An empty input is None.
             reason = (values["reason"]["reason"]["value"] or "").strip() or None
-            return Click(member, channel, Version(request_id, seen), False, reason)
+            return Click(member, channel, RequestVersion(request_id, seen), False, reason)
         case _:
             return None
 
 
-class _SlackCaller(ScopedState):
+class _SlackScopedState(ScopedState):
     """The server's state as one user sees it, for a vote that has no HTTP request.
 
     `ScopedState` reads the principal from the HTTP request, so its ``__init__`` is not called, and its `address` is not
@@ -127,7 +133,7 @@ class InteractionHandler:
     """
 
     def __init__(self, sync: MessageSync, app_state: AppState, address: str) -> None:
-        self._sync, self._app_state, self._address = sync, app_state, address
+        self._message_sync, self._app_state, self._address = sync, app_state, address
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
 
     async def handle(self, payload: dict[str, Any]) -> None:
@@ -139,7 +145,7 @@ class InteractionHandler:
         if click is None:
             return
         try:
-            problem = await self._act(click)
+            problem = await self._vote_or_open_modal(click)
         except _NoVoteError as error:
             await self._send_ephemeral(click, error.message)
             return
@@ -153,14 +159,14 @@ class InteractionHandler:
         if problem:
             await self._send_ephemeral(click, notice(problem))
 
-    async def _act(self, click: Click) -> str:
+    async def _vote_or_open_modal(self, click: Click) -> str:
         """Record the vote, or open the modal for a rejection. Return why that is not possible, or ""."""
         principal = await self._principal_of(click.member)
-        state = _SlackCaller(self._app_state, principal)
+        state = _SlackScopedState(self._app_state, principal)
         request = await state.engine.find_request(click.version.request)
         # Only the newest messages are tracked. This one is still in use, so it should show the result of the vote.
         if click.message:
-            await self._sync.ensure_tracked(request.id, click.channel, click.message)
+            await self._message_sync.ensure_tracked(request.id, click.channel, click.message)
         if request.status != "open":
             return f"{receipt(request, principal.name)}. Your answer was not recorded."
         problem = await denial_text(state, request)
@@ -168,8 +174,8 @@ class InteractionHandler:
         if problem or click.version.seen != request.seen:
             return problem or _CHANGED
         if click.approved is None:
-            view = reason_view(click.version, click.channel, str(prompt_of(request)))
-            await self._sync.slack.call("views.open", trigger_id=click.trigger, view=view)
+            view = rejection_modal(click.version, click.channel, str(prompt_of(request)))
+            await self._message_sync.slack.call("views.open", trigger_id=click.trigger_id, view=view)
             return ""
         principal.check(Permission.ANSWER)
         with acting_as(principal):
@@ -194,10 +200,10 @@ class InteractionHandler:
             raise _NoVoteError(notice(_UNCONFIRMED.format(user.name), "Confirm account", link))
         return Principal.of(user, f"slack {member}", self._app_state.settings)
 
-    async def _send_ephemeral(self, click: Click, message: Message) -> None:
+    async def _send_ephemeral(self, click: Click, message: SlackMessage) -> None:
         """Post a message that only the person who clicked can see. A failure is only logged."""
         try:
-            await self._sync.slack.call(
+            await self._message_sync.slack.call(
                 "chat.postEphemeral", channel=click.channel, user=click.member, **message.fields
             )
         except CallError as error:

@@ -30,15 +30,15 @@ from osprotocol._store.interface import Reader
 from osprotocol._tracing.error_log import is_outage
 from osprotocol.errors import UsageError
 from osprotocol.protocol.request import Request
-from osprotocol.server.channels.slack.api import RATE_LIMITED, CallError, Slack
-from osprotocol.server.channels.slack.messages import NO_PREVIEWS, Message, request_message
+from osprotocol.server.channels.slack.api import RATE_LIMITED, CallError, SlackClient
+from osprotocol.server.channels.slack.messages import NO_PREVIEWS, SlackMessage, request_message
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
 _RETRY_US: Final = 60 * US_PER_S
-_DELETED: Final = Message("This request was deleted.", [])
-_OUT_OF_SCOPE: Final = Message("You can no longer see this request.", [])
+_DELETED: Final = SlackMessage("This request was deleted.", [])
+_OUT_OF_SCOPE: Final = SlackMessage("You can no longer see this request.", [])
 
 
 class MessageSync(BackgroundService):
@@ -51,10 +51,12 @@ class MessageSync(BackgroundService):
             For the name None, it returns a plain link.
     """
 
-    def __init__(self, slack: Slack, services: Services, link: Callable[[str | None, str], Awaitable[str]]) -> None:
+    def __init__(
+        self, slack: SlackClient, services: Services, link: Callable[[str | None, str], Awaitable[str]]
+    ) -> None:
         super().__init__(services.database, "messages in Slack")
         self.slack = slack
-        self._services, self._link = services, link
+        self._services, self._create_link = services, link
 
     async def post(self, digest: Digest) -> str | None:
         """Post and track the message for a digest with a single request. Return why that failed, or None on success."""
@@ -125,7 +127,9 @@ class MessageSync(BackgroundService):
         await self._database.commit(write_tracking)
         return True
 
-    async def _render(self, request_id: str, person: str | None, *, is_reminder: bool = False) -> tuple[Message, str]:
+    async def _render(
+        self, request_id: str, person: str | None, *, is_reminder: bool = False
+    ) -> tuple[SlackMessage, str]:
         """Return the message for a request as it is now, and the state text to store with it.
 
         `person` is the only user who sees the message, or None if others may see it too. The state text is `GONE` if
@@ -147,9 +151,9 @@ class MessageSync(BackgroundService):
             person is not None and request.status == "open" and await self._services.slack_accounts.confirmed(person)
         )
         try:
-            link = await self._link(person if gets_answer_link else None, request_id)
+            link = await self._create_link(person if gets_answer_link else None, request_id)
         except UsageError:  # an admin disabled the person
-            link = await self._link(None, request_id)
+            link = await self._create_link(None, request_id)
         now = self._database.clock.now()
         return request_message(request, stored_request, at=now, link=link, is_reminder=is_reminder), state_of(
             stored_request

@@ -22,17 +22,17 @@ from osprotocol.server.channels.messages import (
     Listing,
     NotificationMessage,
     Paragraph,
-    clean,
-    instant,
-    notes_on,
+    format_instant,
     prompt_of,
+    request_notes,
+    sanitize,
     subject_of,
 )
 
-DATA_CHARACTERS: Final = 2_500
+MAX_PAYLOAD_CHARACTERS: Final = 2_500
 """The longest payload text that a message shows. Slack allows 3,000 characters in a section block."""
-DATA_LINES: Final = 40
-_REASON_CHARACTERS: Final = 3_000
+MAX_PAYLOAD_LINES: Final = 40
+_MAX_REASON_CHARACTERS: Final = 3_000
 
 NO_PREVIEWS: Final = {"unfurl_links": False, "unfurl_media": False, "mrkdwn": False}
 """Fields for ``chat.postMessage`` that keep Slack from opening links for previews, and from formatting `text`."""
@@ -40,7 +40,7 @@ NO_PREVIEWS: Final = {"unfurl_links": False, "unfurl_media": False, "mrkdwn": Fa
 Block = dict[str, Any]
 
 
-class Message(NamedTuple):
+class SlackMessage(NamedTuple):
     """A Slack message.
 
     Attributes:
@@ -54,10 +54,10 @@ class Message(NamedTuple):
     @property
     def fields(self) -> dict[str, Any]:
         """The message as the fields of an API call that posts or updates it."""
-        return {"text": escaped(self.text), "blocks": self.blocks, "parse": "none"}
+        return {"text": escape_slack_text(self.text), "blocks": self.blocks, "parse": "none"}
 
 
-class Version(NamedTuple):
+class RequestVersion(NamedTuple):
     """The version of a request that a message shows. As a JSON list, it is the value of the vote buttons.
 
     Attributes:
@@ -69,18 +69,24 @@ class Version(NamedTuple):
     seen: str
 
 
-def message_of(notification: NotificationMessage) -> Message:
+def message_of(notification: NotificationMessage) -> SlackMessage:
     """Convert a notification to a Slack message, with a button for its link but none for voting."""
     paragraph_blocks = [block for paragraph in notification.paragraphs for block in _sections(paragraph)]
-    blocks = [*paragraph_blocks, *_notes(notification.notes), _buttons(_link(notification.button, notification.link))]
-    return Message(notification.subject, blocks)
+    blocks = [
+        *paragraph_blocks,
+        *_note_blocks(notification.notes),
+        _actions_block(_link_button(notification.button, notification.link)),
+    ]
+    return SlackMessage(notification.subject, blocks)
 
 
-def request_message(request: Request, state: RequestState, *, at: int, link: str, is_reminder: bool = False) -> Message:
+def request_message(
+    request: Request, state: RequestState, *, at: int, link: str, is_reminder: bool = False
+) -> SlackMessage:
     """Return the message that shows a request in its current state.
 
     A closed request shows its prompt and how it ended. An open one shows its prompt and notes. An open approval also
-    shows its payload and the vote buttons, if `data_of` allows that.
+    shows its payload and the vote buttons, if `payload_text_of` allows that.
 
     Args:
         request: the request as the API shows it.
@@ -91,35 +97,39 @@ def request_message(request: Request, state: RequestState, *, at: int, link: str
     """
     prompt, subject = _section(str(prompt_of(state))), subject_of(state, at)
     if request.status != "open":
-        closed_at_text = "" if state.closed_at is None else f" ({instant(state.closed_at, at)})"
-        ending = f"{clean(receipt(request))}{closed_at_text}."
-        return Message(f"{ending} {subject}", [prompt, *_notes([ending]), _buttons(_link("Open", link))])
-    payload_text = data_of(request)
+        closed_at_text = "" if state.closed_at is None else f" ({format_instant(state.closed_at, at)})"
+        ending = f"{sanitize(receipt(request))}{closed_at_text}."
+        return SlackMessage(
+            f"{ending} {subject}", [prompt, *_note_blocks([ending]), _actions_block(_link_button("Open", link))]
+        )
+    payload_text = payload_text_of(request)
     reminder = [_section("This request still needs an answer.")] if is_reminder else []
     # The notes need the request's stored rules, which may be unreadable if it is damaged.
-    notes = [] if request.damaged else [*notes_on(state, request.workflow, at)]
-    buttons = [_link("Open", link)]
+    notes = [] if request.damaged else [*request_notes(state, request.workflow, at)]
+    buttons = [_link_button("Open", link)]
     if request.kind == "approval" and payload_text is None:
         notes.append("Open the request to see everything and decide.")
     elif request.kind == "approval":
-        button_value = encode(list(Version(request.id, request.seen)))
+        button_value = encode(list(RequestVersion(request.id, request.seen)))
         # Slack shows this dialog itself, and sends the button press only if the person confirms.
-        confirm_dialog = {"title": _plain("Approve?"), "text": _plain(subject)}
-        confirm_dialog |= {"confirm": _plain("Approve"), "deny": _plain("Cancel")}
+        confirm_dialog = {"title": _plain_text("Approve?"), "text": _plain_text(subject)}
+        confirm_dialog |= {"confirm": _plain_text("Approve"), "deny": _plain_text("Cancel")}
         buttons += [
-            _button("Approve", "primary", button_value) | {"confirm": confirm_dialog},
-            _button("Reject", "danger", button_value),
+            _vote_button("Approve", "primary", button_value) | {"confirm": confirm_dialog},
+            _vote_button("Reject", "danger", button_value),
         ]
     payload_blocks = [_section(payload_text)] if payload_text else []
-    return Message(subject, [*reminder, prompt, *payload_blocks, *_notes(notes), _buttons(*buttons)])
+    return SlackMessage(subject, [*reminder, prompt, *payload_blocks, *_note_blocks(notes), _actions_block(*buttons)])
 
 
-def notice(text: str, button: str = "", link: str = "") -> Message:
+def notice(text: str, button: str = "", link: str = "") -> SlackMessage:
     """Return a short reply to a button press. With a `link`, the reply has a link button labeled `button`."""
-    return Message(text, [_section(clean(text)), *([_buttons(_link(button, link))] if link else [])])
+    return SlackMessage(
+        text, [_section(sanitize(text)), *([_actions_block(_link_button(button, link))] if link else [])]
+    )
 
 
-def reason_view(version: Version, channel: str, prompt: str) -> Block:
+def rejection_modal(version: RequestVersion, channel: str, prompt: str) -> Block:
     """Return the modal (Slack's dialog) that asks for the reason of a rejection.
 
     Slack sends ``private_metadata`` back on submission, which tells `parse_click` the request's version and the
@@ -129,28 +139,28 @@ def reason_view(version: Version, channel: str, prompt: str) -> Block:
         "type": "plain_text_input",
         "action_id": "reason",
         "multiline": True,
-        "max_length": _REASON_CHARACTERS,
+        "max_length": _MAX_REASON_CHARACTERS,
     }
     return {
         "type": "modal",
         "callback_id": "reject",
         "private_metadata": encode([*version, channel]),
-        "title": _plain("Reject"),
-        "submit": _plain("Reject"),
-        "close": _plain("Cancel"),
+        "title": _plain_text("Reject"),
+        "submit": _plain_text("Reject"),
+        "close": _plain_text("Cancel"),
         "blocks": [
             _section(prompt),
-            {"type": "input", "block_id": "reason", "optional": True, "label": _plain("Reason"), "element": field},
+            {"type": "input", "block_id": "reason", "optional": True, "label": _plain_text("Reason"), "element": field},
         ],
     }
 
 
-def version_in(value: str) -> Version:
+def parse_version(value: str) -> RequestVersion:
     """Parse the value of a vote button."""
-    return Version(*decode(value))
+    return RequestVersion(*decode(value))
 
 
-def data_of(request: Request) -> str | None:
+def payload_text_of(request: Request) -> str | None:
     """Return the payload of an approval as text, with a line for each value; "" if it has no payload.
 
     Return None if people should not decide from the message alone:
@@ -163,21 +173,28 @@ def data_of(request: Request) -> str | None:
     if request.kind != "approval" or request.damaged or request.original is not None or attachments_in(request.payload):
         return None
     text = (
-        "" if request.payload is None else mark_invisible("\n".join(_lines(with_documents_described(request.payload))))
+        ""
+        if request.payload is None
+        else mark_invisible("\n".join(_payload_lines(with_documents_described(request.payload))))
     )
     has_secret = redact(request.payload, fully=True, schema=request._redaction_schema) != request.payload
     is_prompt_incomplete = str(prompt_of(request)) != mark_invisible(request.prompt)
-    if has_secret or is_prompt_incomplete or len(text) > DATA_CHARACTERS or text.count("\n") >= DATA_LINES:
+    if (
+        has_secret
+        or is_prompt_incomplete
+        or len(text) > MAX_PAYLOAD_CHARACTERS
+        or text.count("\n") >= MAX_PAYLOAD_LINES
+    ):
         return None
     return text
 
 
-def escaped(text: str) -> str:
+def escape_slack_text(text: str) -> str:
     """Escape the three characters with which Slack marks mentions and links in the `text` of a message."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
-def _lines(value: Any, path: str = "") -> Iterator[str]:
+def _payload_lines(value: Any, path: str = "") -> Iterator[str]:
     """Yield a line such as ``items[1].price: 5`` for each value in a payload.
 
     `path` is where `value` is in the payload; lists count from 1. Each line of a multi-line string begins with a bar,
@@ -186,10 +203,10 @@ def _lines(value: Any, path: str = "") -> Iterator[str]:
     if isinstance(value, dict) and value:
         for key, child in value.items():
             key_text = key if key.isprintable() else encode(key)
-            yield from _lines(child, f"{path}.{key_text}" if path else key_text)
+            yield from _payload_lines(child, f"{path}.{key_text}" if path else key_text)
     elif isinstance(value, list) and value:
         for number, child in enumerate(value, 1):
-            yield from _lines(child, f"{path}[{number}]")
+            yield from _payload_lines(child, f"{path}[{number}]")
     elif isinstance(value, str) and "\n" in value:
         yield f"{path}:"
         yield from (f"| {line}" for line in value.split("\n"))
@@ -198,37 +215,37 @@ def _lines(value: Any, path: str = "") -> Iterator[str]:
         yield f"{path}: {text}" if path else text
 
 
-def _plain(text: str) -> Block:
+def _plain_text(text: str) -> Block:
     return {"type": "plain_text", "text": text, "emoji": False}
 
 
 def _section(text: str) -> Block:
     """Return a block of plain text. ``expand`` keeps Slack from collapsing it, and a dash stands in for blank text."""
-    return {"type": "section", "text": _plain(text if text.strip() else "–"), "expand": True}
+    return {"type": "section", "text": _plain_text(text if text.strip() else "–"), "expand": True}
 
 
 def _sections(paragraph: Paragraph) -> list[Block]:
     """Return the blocks for a paragraph. Plain text cannot have links, so linked items get a button each."""
     if not isinstance(paragraph, Listing) or not all(link for _, link in paragraph.lines):
         return [_section(str(paragraph))]
-    items = [_section(text) | {"accessory": _link("Open", link)} for text, link in paragraph.lines]
-    return [_section(paragraph.title), *items, *map(_section, paragraph.rest)]
+    items = [_section(text) | {"accessory": _link_button("Open", link)} for text, link in paragraph.lines]
+    return [_section(paragraph.title), *items, *map(_section, paragraph.overflow_lines)]
 
 
-def _notes(notes: Sequence[str]) -> list[Block]:
+def _note_blocks(notes: Sequence[str]) -> list[Block]:
     """Return a block that shows the notes in small print; no block if there are no notes."""
-    return [{"type": "context", "elements": [_plain("\n".join(notes))]}] if notes else []
+    return [{"type": "context", "elements": [_plain_text("\n".join(notes))]}] if notes else []
 
 
-def _buttons(*buttons: Block) -> Block:
+def _actions_block(*buttons: Block) -> Block:
     return {"type": "actions", "elements": list(buttons)}
 
 
-def _link(name: str, url: str) -> Block:
+def _link_button(name: str, url: str) -> Block:
     """Return a button that opens a URL."""
-    return {"type": "button", "action_id": "open", "text": _plain(name), "url": url}
+    return {"type": "button", "action_id": "open", "text": _plain_text(name), "url": url}
 
 
-def _button(name: str, style: str, value: str) -> Block:
+def _vote_button(name: str, style: str, value: str) -> Block:
     """Return a vote button. Its action ID is its label in lower case, which `parse_click` matches."""
-    return {"type": "button", "action_id": name.lower(), "text": _plain(name), "style": style, "value": value}
+    return {"type": "button", "action_id": name.lower(), "text": _plain_text(name), "style": style, "value": value}

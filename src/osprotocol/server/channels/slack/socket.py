@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._tracing.error_log import ErrorLog
-from osprotocol.server.channels.slack.api import Slack
+from osprotocol.server.channels.slack.api import SlackClient
 from osprotocol.server.channels.slack.interactions import InteractionHandler
 from osprotocol.server.channels.slack.message_sync import MessageSync
-from osprotocol.server.channels.threads import in_thread
+from osprotocol.server.channels.threads import run_in_daemon_thread
 from osprotocol.server.state import AppState
 
 if TYPE_CHECKING:
@@ -27,15 +27,15 @@ if TYPE_CHECKING:
     from slack_sdk.socket_mode.request import SocketModeRequest
 
 _CHECK_INTERVAL_S: Final = 10.0
-_GRACE_S: Final = 5.0
+_CLOSE_GRACE_S: Final = 5.0
 """How long closing waits for the interactions that are being handled."""
 _BUFFER_BYTES: Final = 16_384
-_THREAD: Final = "osprotocol-slack"
+_THREAD_NAME: Final = "osprotocol-slack"
 
 _log = logging.getLogger("osprotocol.server")
 
 
-class Socket:
+class SocketModeListener:
     """The Socket Mode connection.
 
     Create it on the event loop and run `keep_open` as a task. To stop, cancel that task and then call `close`.
@@ -45,14 +45,14 @@ class Socket:
         handle: called on the event loop with the payload of each interaction.
     """
 
-    def __init__(self, slack: Slack, handle: Callable[[dict[str, Any]], Awaitable[None]]) -> None:
+    def __init__(self, slack: SlackClient, handle: Callable[[dict[str, Any]], Awaitable[None]]) -> None:
         # That module imports slack-sdk, which is an optional dependency.
-        from osprotocol.server.channels.slack.connection import Connection
+        from osprotocol.server.channels.slack.connection import EofAwareClient
 
         self._handle, self._loop = handle, asyncio.get_running_loop()
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
         self._tasks = set[asyncio.Task[None]]()
-        self._client = Connection(
+        self._client = EofAwareClient(
             slack.settings.app, logger=slack.logger, web_client=slack.web, receive_buffer_size=_BUFFER_BYTES
         )
         self._client.proxy = slack.web.proxy
@@ -64,7 +64,7 @@ class Socket:
         while True:
             is_open = False
             with self._errors.guard("cannot connect to Slack"):
-                is_open = self._client.is_connected() or await in_thread(self._connect, _THREAD)
+                is_open = self._client.is_connected() or await run_in_daemon_thread(self._connect, _THREAD_NAME)
             if not is_open and not has_warned:
                 _log.warning("no connection to Slack, so buttons in messages do nothing; check OSP_SLACK_APP")
             has_warned = not is_open
@@ -101,8 +101,8 @@ class Socket:
     async def close(self) -> None:
         """Wait briefly for the interactions in progress, and close the connection."""
         if self._tasks:
-            await asyncio.wait(self._tasks, timeout=_GRACE_S)
-        await in_thread(self._close, _THREAD)
+            await asyncio.wait(self._tasks, timeout=_CLOSE_GRACE_S)
+        await run_in_daemon_thread(self._close, _THREAD_NAME)
 
     def _close(self) -> None:
         session = self._client.current_session
@@ -118,7 +118,7 @@ async def voting_in_slack(app_state: AppState, sync: MessageSync | None, address
     if sync is None:
         yield
         return
-    connection = Socket(sync.slack, InteractionHandler(sync, app_state, address).handle)
+    connection = SocketModeListener(sync.slack, InteractionHandler(sync, app_state, address).handle)
     connecting = start_task(connection.keep_open())
     try:
         async with sync:

@@ -14,26 +14,26 @@ from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.ticks import zone_named
-from osprotocol._text.audit_files import as_csv, as_ndjson, read_bound
+from osprotocol._text.audit_files import as_csv, as_ndjson, parse_period_bound
 from osprotocol._values.json import encode
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.rendering import Given, render
-from osprotocol.server.console.routing import check_filters, number_in, page_router
+from osprotocol.server.console.rendering import FormValues, render
+from osprotocol.server.console.routing import check_filters, integer_parameter, page_router
 from osprotocol.server.routes.people import read_audit
 from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
 Auditor = Annotated[Principal, allow(Permission.AUDIT)]
-_FIELDS = ("by", "run", "request")
+_FILTER_NAMES = ("by", "run", "request")
 """The query parameters that filter the entries: by actor, by run id and by request id."""
 
 
-def _asked(request: Request) -> dict[str, str]:
+def _filters_in(request: Request) -> dict[str, str]:
     """Return the filters that the URL sets, as keyword arguments for `read_audit`."""
-    value_by_name = {name: request.query_params.get(name, "").strip()[: limits.ID_CHARACTERS] for name in _FIELDS}
+    value_by_name = {name: request.query_params.get(name, "").strip()[: limits.ID_CHARACTERS] for name in _FILTER_NAMES}
     return {name: value for name, value in value_by_name.items() if value}
 
 
@@ -45,10 +45,10 @@ async def audit_page(request: Request, state: RequestState, principal: Auditor) 
     """
     problem: InvalidOptionError | None = None
     try:
-        check_filters(request, (*_FIELDS, "before", "verify"))
+        check_filters(request, (*_FILTER_NAMES, "before", "verify"))
     except InvalidOptionError as error:
         problem = error
-    before, filters = number_in(request, "before"), _asked(request)
+    before, filters = integer_parameter(request, "before"), _filters_in(request)
     entries, next_before = await read_audit(state, **filters, before=before, limit=limits.PAGE_SIZE_DEFAULT)
     return await render(
         request,
@@ -56,9 +56,9 @@ async def audit_page(request: Request, state: RequestState, principal: Auditor) 
         status=200 if problem is None else problem.http_status,
         problem=problem,
         entries=entries,
-        titles=await _titles(state, entries),
+        titles=await _run_titles(state, entries),
         following=next_before,
-        asked=Given(filters),
+        asked=FormValues(filters),
         before=before,
         # A principal who is restricted to some workflows does not get the names of all users.
         people=sorted(user.name for user in await state.services.users.all()) if principal.workflows is None else (),
@@ -67,7 +67,7 @@ async def audit_page(request: Request, state: RequestState, principal: Auditor) 
     )
 
 
-async def _titles(state: ScopedState, entries: Sequence[AuditEntry]) -> dict[str, str]:
+async def _run_titles(state: ScopedState, entries: Sequence[AuditEntry]) -> dict[str, str]:
     """Return the titles of the entries' runs, by run id. Runs that no longer exist are left out."""
     runs = await state.scoped.snapshots(list({entry.run_id for entry in entries if entry.run_id is not None}))
     return {run_id: run.title for run_id, run in runs.items()}
@@ -76,7 +76,7 @@ async def _titles(state: ScopedState, entries: Sequence[AuditEntry]) -> dict[str
 @router.get("/audit/export.ndjson")
 async def export(request: Request, state: RequestState, principal: Auditor) -> Response:
     """Download all entries that match the filters as NDJSON (one JSON object on each line), newest first."""
-    filters = _asked(request)
+    filters = _filters_in(request)
 
     async def lines() -> AsyncIterator[bytes]:
         before: int | None = None
@@ -106,8 +106,8 @@ async def export_decisions(
     times in a CSV file; the page's script fills in the reader's zone.
     """
     time_zone = zone_named(zone)
-    start = read_bound(since, "since", time_zone) if since else None
-    end = read_bound(until, "until", time_zone, is_end=True) if until else None
+    start = parse_period_bound(since, "since", time_zone) if since else None
+    end = parse_period_bound(until, "until", time_zone, is_end=True) if until else None
     decisions = state.services.audit_log.export_decisions(start, end, principal.workflows)
     if format == "ndjson":
         chunks, media_type, filename = as_ndjson(decisions), "application/x-ndjson", "decisions.ndjson"

@@ -18,8 +18,8 @@ from osprotocol._store.callback_urls import SECRET_SETTING
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
 from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.rendering import Given, render
-from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.rendering import FormValues, render
+from osprotocol.server.console.routing import page_router, redirect
 from osprotocol.server.http.prefix import url
 from osprotocol.server.state import RequestState, ScopedState
 
@@ -38,7 +38,7 @@ _SYSTEMS = ("iPhone", "iPad", "Android", "Windows", "Mac", "Linux")
 """``User-Agent`` substrings. The order matters: an iPhone's header also names Mac, and Android's also names Linux."""
 
 
-async def device_values(state: ScopedState) -> dict[str, Any]:
+async def device_variables(state: ScopedState) -> dict[str, Any]:
     """Return the variables of the template `_devices.html`.
 
     ``devices`` is None if this user cannot get push notifications. ``push_key`` is the server's public key, which a
@@ -55,18 +55,18 @@ async def device_values(state: ScopedState) -> dict[str, Any]:
 @router.get(PATH)
 async def devices_page(request: Request, state: RequestState, principal: Answerer) -> HTMLResponse:
     """Show the user's devices on a page of their own."""
-    return await _page(request, state)
+    return await _render_page(request, state)
 
 
-async def _page(
+async def _render_page(
     request: Request,
     state: ScopedState,
     problem: OSProtocolError | None = None,
     test_results: list[tuple[str, str]] | None = None,
 ) -> HTMLResponse:
-    """Render the devices page, with the error of a form or the results of `_try`."""
+    """Render the devices page, with the error of a form or the results of `_test_devices`."""
     status = 200 if problem is None else problem.http_status
-    values = await device_values(state)
+    values = await device_variables(state)
     return await render(request, "devices.html", status=status, problem=problem, tried=test_results or [], **values)
 
 
@@ -74,28 +74,28 @@ async def _page(
 async def change_devices(request: Request, state: RequestState, principal: Answerer) -> Response:
     """Add the browser that sends the form, remove a device, or test all devices, as the field ``action`` says."""
     form = await request.form(max_files=0)
-    # `Given` is a dict that returns "" for a missing key.
-    fields = Given({name: str(value) for name, value in form.items()})
+    # `FormValues` is a dict that returns "" for a missing key.
+    fields = FormValues({name: str(value) for name, value in form.items()})
     try:
         if not CAN_PUSH:
             raise InvalidOptionError("devices", "notifications need an extra; install osprotocol with [push]")
         if principal.session is None:
             raise NotPermittedError(principal.name, "change devices with a token", "sign in with a browser")
         if fields["action"] == "test":
-            return await _page(request, state, test_results=await _try(request, state))
+            return await _render_page(request, state, test_results=await _test_devices(request, state))
         with acting_as(principal):
             if fields["action"] == "remove":
                 await state.services.devices.remove(principal.name, fields["id"])
             elif fields["action"] == "add":
-                await _add(request, state, fields)
+                await _add_device(request, state, fields)
             else:
                 raise InvalidOptionError("action", "must be add, remove or test")
     except OSProtocolError as error:
-        return await _page(request, state, error)
-    return see("/settings?done=saved#devices")
+        return await _render_page(request, state, error)
+    return redirect("/settings?done=saved#devices")
 
 
-async def _add(request: Request, state: ScopedState, fields: Given) -> None:
+async def _add_device(request: Request, state: ScopedState, fields: FormValues) -> None:
     """Validate and store the push subscription in a submitted form."""
     from osprotocol.server.outbound.push import check_keys
 
@@ -104,7 +104,7 @@ async def _add(request: Request, state: ScopedState, fields: Given) -> None:
     await state.services.devices.add(state.principal.name, name, fields["endpoint"], fields["key"], fields["auth"])
 
 
-async def _try(request: Request, state: ScopedState) -> list[tuple[str, str]]:
+async def _test_devices(request: Request, state: ScopedState) -> list[tuple[str, str]]:
     """Send a test notification to each of the user's devices, and remove those whose browser has unsubscribed.
 
     Return each device's name with the reason why sending failed, which is "" on success.

@@ -1,7 +1,7 @@
 """The console's global search: one field that finds runs, workflows, schedules, users, pages and actions.
 
-Runs are searched in the database, with a timeout. Everything else is a `Way`, a named link, and is matched in memory.
-Each user finds only what their permissions allow.
+Runs are searched in the database, with a timeout. Everything else is a `SearchLink`, a named link, and is matched in
+memory. Each user finds only what their permissions allow.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse
 
 from osprotocol._foundation import limits
-from osprotocol._foundation.ids import id_ending, typed_id
+from osprotocol._foundation.ids import normalize_id, parse_id_suffix
 from osprotocol.engine import Filter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -26,13 +26,13 @@ from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
-_RUNS = 8
+_MAX_RUNS = 8
 """The most runs that one search returns."""
-_OF_A_KIND = 6
+_MAX_LINKS_PER_HEADING = 6
 """The most links under one heading."""
-_LEAST_CHARACTERS = 2
+_MIN_SEARCH_CHARACTERS = 2
 """Shorter texts are not searched for in runs, because nearly every run contains a single character."""
-_SEARCH_S = 3.0
+_SEARCH_TIMEOUT_S = 3.0
 """The timeout of a search in runs.
 
 A text that no run contains makes the database scan all runs. After the timeout, the page links to the list of runs,
@@ -40,7 +40,7 @@ which waits for the result.
 """
 
 
-class Way(NamedTuple):
+class SearchLink(NamedTuple):
     """A search result other than a run.
 
     Attributes:
@@ -54,24 +54,24 @@ class Way(NamedTuple):
     more: str = ""
 
 
-_WAYS = (
-    (Permission.READ, Way("/today", "Today", "overview")),
-    (Permission.READ, Way("/inbox", "Inbox", "requests")),
-    (Permission.READ, Way("/runs", "Runs", "list")),
-    (Permission.READ, Way("/runs?status=failed", "Failed runs", "errors")),
-    (Permission.READ, Way("/workflows", "Workflows", "start a run")),
-    (Permission.READ, Way("/schedules", "Schedules", "runs at set times")),
-    (Permission.READ, Way("/workers", "Workers", "what executes runs")),
-    (Permission.AUDIT, Way("/audit", "Audit", "who changed what")),
-    (Permission.AUDIT, Way("/audit?verify=1", "Verify the audit log")),
-    (Permission.PEOPLE, Way("/settings#people", "People", "users, roles and groups")),
-    (Permission.WEBHOOKS, Way("/settings/webhooks", "Webhooks", "tell other systems")),
-    (Permission.OWN, Way("/settings", "Settings", "your account")),
-    (Permission.OWN, Way("/settings#theme", "Change the theme", "light or dark")),
-    (Permission.OWN, Way("/settings#password", "Change your password")),
-    (Permission.OWN, Way("/settings#tokens", "Create a token", "for programs")),
-    (Permission.ANSWER, Way("/settings#away", "Choose a deputy", "while you are away")),
-    (Permission.ANSWER, Way("/settings#devices", "Install the app", "on your phone, with notifications")),
+_PAGE_LINKS = (
+    (Permission.READ, SearchLink("/today", "Today", "overview")),
+    (Permission.READ, SearchLink("/inbox", "Inbox", "requests")),
+    (Permission.READ, SearchLink("/runs", "Runs", "list")),
+    (Permission.READ, SearchLink("/runs?status=failed", "Failed runs", "errors")),
+    (Permission.READ, SearchLink("/workflows", "Workflows", "start a run")),
+    (Permission.READ, SearchLink("/schedules", "Schedules", "runs at set times")),
+    (Permission.READ, SearchLink("/workers", "Workers", "what executes runs")),
+    (Permission.AUDIT, SearchLink("/audit", "Audit", "who changed what")),
+    (Permission.AUDIT, SearchLink("/audit?verify=1", "Verify the audit log")),
+    (Permission.PEOPLE, SearchLink("/settings#people", "People", "users, roles and groups")),
+    (Permission.WEBHOOKS, SearchLink("/settings/webhooks", "Webhooks", "tell other systems")),
+    (Permission.OWN, SearchLink("/settings", "Settings", "your account")),
+    (Permission.OWN, SearchLink("/settings#theme", "Change the theme", "light or dark")),
+    (Permission.OWN, SearchLink("/settings#password", "Change your password")),
+    (Permission.OWN, SearchLink("/settings#tokens", "Create a token", "for programs")),
+    (Permission.ANSWER, SearchLink("/settings#away", "Choose a deputy", "while you are away")),
+    (Permission.ANSWER, SearchLink("/settings#devices", "Install the app", "on your phone, with notifications")),
 )
 """The fixed pages and actions that can be found, each with the permission that it needs."""
 
@@ -82,10 +82,10 @@ async def find_page(
 ) -> HTMLResponse:
     """Show what matches the search text `q`. Without a text, list all pages and actions."""
     text = q.strip()[: limits.SEARCH_CHARACTERS]
-    groups = await _ways(state, text)
-    is_searched = len(text) >= _LEAST_CHARACTERS
-    runs_by_arguments = await _search(state, Filter(arguments=text)) if is_searched else []
-    runs = await _runs(state, text) if is_searched else []
+    groups = await _find_links(state, text)
+    is_searched = len(text) >= _MIN_SEARCH_CHARACTERS
+    runs_by_arguments = await _list_runs_with_timeout(state, Filter(arguments=text)) if is_searched else []
+    runs = await _find_runs(state, text) if is_searched else []
     # Do not list a run twice. Either list is None if its search timed out, and the template needs to see that None.
     runs_by_arguments = runs_by_arguments and [
         run for run in runs_by_arguments if all(listed_run.id != run.id for listed_run in runs or ())
@@ -95,50 +95,54 @@ async def find_page(
     )
 
 
-async def _runs(state: ScopedState, text: str) -> list[RunSnapshot] | None:
+async def _find_runs(state: ScopedState, text: str) -> list[RunSnapshot] | None:
     """Return the run whose full or short id is `text`, or else the newest runs that contain it; None on a timeout."""
     # Pages abbreviate an id to its last characters, so people may paste that short form.
-    id_suffix = id_ending(typed_id(text))
+    id_suffix = parse_id_suffix(normalize_id(text))
     with suppress(OSProtocolError):
         run = (await state.engine.get(text)).read()
         if run.id == text or (id_suffix and run.id.endswith(id_suffix)):
             return [run]
-    return await _search(state, Filter(text=id_suffix or text))
+    return await _list_runs_with_timeout(state, Filter(text=id_suffix or text))
 
 
-async def _search(state: ScopedState, run_filter: Filter) -> list[RunSnapshot] | None:
+async def _list_runs_with_timeout(state: ScopedState, run_filter: Filter) -> list[RunSnapshot] | None:
     """Return the newest runs that match a filter; None on a timeout."""
     try:
-        async with asyncio.timeout(_SEARCH_S):
-            return list((await state.engine.list_runs(run_filter, _RUNS, None)).items)
+        async with asyncio.timeout(_SEARCH_TIMEOUT_S):
+            return list((await state.engine.list_runs(run_filter, _MAX_RUNS, None)).items)
     except TimeoutError:
         return None
 
 
-async def _ways(state: ScopedState, text: str) -> dict[str, list[Way]]:
+async def _find_links(state: ScopedState, text: str) -> dict[str, list[SearchLink]]:
     """Return the matching results other than runs, by the heading under which the page lists them."""
     principal = state.principal
-    links = [link for permission, link in _WAYS if principal.may(permission)]
+    links = [link for permission, link in _PAGE_LINKS if principal.may(permission)]
     if not text:
         return {"Pages and actions": links}
     workflows = [(quote(name, safe=""), name) for name in sorted(state.engine._catalog().names)]
     if principal.may(Permission.START):
-        links += [Way(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
+        links += [SearchLink(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
     users = await state.services.users.all() if principal.may(Permission.PEOPLE) else []
     schedules = await state.engine.schedules()
     links_by_heading = {
-        "Workflows": [Way(f"/workflows/{path}", name) for path, name in workflows],
-        "Schedules": [Way(f"/schedules/{quote(schedule.name, safe='')}", schedule.name) for schedule in schedules],
-        "People": [Way(f"/settings#person-{quote(user.name)}", user.name, ", ".join(user.roles)) for user in users],
+        "Workflows": [SearchLink(f"/workflows/{path}", name) for path, name in workflows],
+        "Schedules": [
+            SearchLink(f"/schedules/{quote(schedule.name, safe='')}", schedule.name) for schedule in schedules
+        ],
+        "People": [
+            SearchLink(f"/settings#person-{quote(user.name)}", user.name, ", ".join(user.roles)) for user in users
+        ],
         "Pages and actions": links,
     }
     return {
-        heading: [link for link in links if _fits(text, link)][:_OF_A_KIND]
+        heading: [link for link in links if _matches(text, link)][:_MAX_LINKS_PER_HEADING]
         for heading, links in links_by_heading.items()
     }
 
 
-def _fits(text: str, link: Way) -> bool:
+def _matches(text: str, link: SearchLink) -> bool:
     """Return whether every word of the search text occurs in a link's name or description, ignoring case."""
     searchable = f"{link.name} {link.more}".casefold()
     return all(word in searchable for word in text.casefold().split())

@@ -26,13 +26,13 @@ from osprotocol.protocol.http import BulkVote, BulkVoteBody
 from osprotocol.protocol.request import Request
 from osprotocol.server import eligibility
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.language import readers_mark
+from osprotocol.server.console.language import current_decimal_mark
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.requests import answering
 from osprotocol.server.console.requests.answering import Question, question_of
-from osprotocol.server.console.routing import check_filters, number_in, page_router
+from osprotocol.server.console.routing import check_filters, integer_parameter, page_router
 from osprotocol.server.eligibility import InboxFilter
-from osprotocol.server.routes.operations import decide, each
+from osprotocol.server.routes.operations import cast_bulk_vote, for_each_item
 from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
@@ -42,8 +42,8 @@ Answerer = Annotated[Principal, allow(Permission.ANSWER)]
 VIEWS = (("mine", "Mine"), ("all", "All"), ("done", "Done"))
 """The name and the tab label of each view."""
 GROUPS = {"today": "Today", "later": "Later", "open": "No deadline"}
-"""The headings of the list, by the key that `_group` returns."""
-_SHOWN = 50
+"""The headings of the list, by the key that `_deadline_group` returns."""
+_PAGE_SIZE = 50
 """The number of requests on one page of the list."""
 
 
@@ -70,21 +70,21 @@ async def inbox(
         filter_error = str(error)
     if at is not None:
         question = await question_of(state, await state.engine.find_request(at))
-    just_answered = await answering.answered_last(state, was)
+    just_answered = await answering.just_answered_question(state, was)
     status = InvalidOptionError.http_status if filter_error else 200
-    return await show(
+    return await render_inbox(
         http,
         state,
         view,
         question,
-        start=number_in(http, "start") or 0,
+        start=integer_parameter(http, "start") or 0,
         was=just_answered,
         status=status,
         wrong=filter_error,
     )
 
 
-async def show(
+async def render_inbox(
     http: HttpRequest,
     state: ScopedState,
     view: str,
@@ -109,13 +109,13 @@ async def show(
             input at fault, and ``wrong`` is an error in the filter.
     """
     view = view if view in dict(VIEWS) else "mine"
-    inbox_filter = filter_in(http)
-    mine, everything, has_more = await eligibility.waiting(state, inbox_filter)
+    inbox_filter = inbox_filter_in(http)
+    mine, everything, has_more = await eligibility.inbox_requests(state, inbox_filter)
     view_requests = {"mine": mine, "all": everything, "done": []}[view]
     if view == "done":
-        view_requests = await _done(state, inbox_filter)
+        view_requests = await _recently_answered(state, inbox_filter)
     start = max(0, start)
-    page_requests = view_requests[start : start + _SHOWN]
+    page_requests = view_requests[start : start + _PAGE_SIZE]
     # The choices of the workflow menu. A filter has already narrowed the lists, so in that case all of the server's
     # workflows are added.
     workflows = {inbox_filter.workflow, *(listed.workflow for listed in (*everything, *view_requests))}
@@ -132,8 +132,8 @@ async def show(
         counts={"mine": len(mine), "all": len(everything)},
         items=page_requests,
         start=start,
-        earlier=max(0, start - _SHOWN) if start else None,
-        later=start + _SHOWN if len(view_requests) > start + _SHOWN else None,
+        earlier=max(0, start - _PAGE_SIZE) if start else None,
+        later=start + _PAGE_SIZE if len(view_requests) > start + _PAGE_SIZE else None,
         is_full=has_more,
         narrowed=inbox_filter.query,
         workflows=sorted(workflows - {""}),
@@ -143,21 +143,21 @@ async def show(
         answered=was,
         can_answer=state.principal.may(Permission.ANSWER),
         groups=GROUPS,
-        group_of=lambda request: _group(request, now(http)),
+        group_of=lambda request: _deadline_group(request, now(http)),
         facts_in=facts_in,
-        mark=readers_mark(),
+        mark=current_decimal_mark(),
         select_all=http.query_params.get("select") == "all",
         **{"trouble": None, "field": "", "wrong": "", **values},
     )
 
 
-def filter_in(http: HttpRequest) -> InboxFilter:
+def inbox_filter_in(http: HttpRequest) -> InboxFilter:
     """Return the inbox filter in the URL. Links and forms pass it on, so that it survives an answer."""
     workflow, text = (http.query_params.get(name, "")[: limits.SEARCH_CHARACTERS] for name in ("workflow", "text"))
-    return InboxFilter(mark_invisible(workflow.strip()), text.strip(), readers_mark())
+    return InboxFilter(mark_invisible(workflow.strip()), text.strip(), current_decimal_mark())
 
 
-def _group(request: Request, moment: datetime) -> str:
+def _deadline_group(request: Request, moment: datetime) -> str:
     """Return the key in `GROUPS` of the heading for a request, by its deadline.
 
     Days end in UTC here. The page's script regroups the list by the reader's time zone.
@@ -167,7 +167,7 @@ def _group(request: Request, moment: datetime) -> str:
     return "today" if request.expires_at.date() <= moment.date() else "later"
 
 
-async def _done(state: ScopedState, inbox_filter: InboxFilter) -> list[Request]:
+async def _recently_answered(state: ScopedState, inbox_filter: InboxFilter) -> list[Request]:
     """Return up to one page of the requests that people answered most recently, newest first.
 
     The answers are found in the audit log. Only its newest five pages are read, so older answers are not listed.
@@ -182,17 +182,21 @@ async def _done(state: ScopedState, inbox_filter: InboxFilter) -> list[Request]:
             entry.request_id for entry in entries if entry.action in ("request.vote", "request.respond")
         )
         for request in await asyncio.gather(
-            *(_known(state, request_id) for request_id in request_ids if request_id and request_id not in request_by_id)
+            *(
+                _find_request_or_none(state, request_id)
+                for request_id in request_ids
+                if request_id and request_id not in request_by_id
+            )
         ):
             if request is not None and request.kind in eligibility.INBOX_KINDS and inbox_filter.matches(request):
                 request_by_id[request.id] = request
-        if len(entries) < limits.PAGE_SIZE or len(request_by_id) >= _SHOWN:
+        if len(entries) < limits.PAGE_SIZE or len(request_by_id) >= _PAGE_SIZE:
             break
         before = entries[-1].number
-    return list(request_by_id.values())[:_SHOWN]
+    return list(request_by_id.values())[:_PAGE_SIZE]
 
 
-async def _known(state: ScopedState, request_id: str) -> Request | None:
+async def _find_request_or_none(state: ScopedState, request_id: str) -> Request | None:
     """Return a request by its id; None if it cannot be read, for example because its run was deleted."""
     try:
         return await state.engine.find_request(request_id)
@@ -220,9 +224,9 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
     view = "all" if form.get("view") == "all" else "mine"
     if decision not in ("approve", "reject") or not picks:
         problem = "Choose at least one request." if not picks else "Choose Approve or Reject."
-        return await show(http, state, view, None, status=422, trouble=problem)
+        return await render_inbox(http, state, view, None, status=422, trouble=problem)
     if not form.get("confirmed") or "recount" in http.query_params:
-        requests_and_versions = [(await _known(state, request_id), seen) for request_id, seen in picks]
+        requests_and_versions = [(await _find_request_or_none(state, request_id), seen) for request_id, seen in picks]
         questions_and_versions = [
             (await question_of(state, request), seen) for request, seen in requests_and_versions if request is not None
         ]
@@ -240,13 +244,13 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
             "decide_many.html",
             chosen=questions_and_versions,
             ticked=checked_payload_by_id,
-            totals=totals_of(list(checked_payload_by_id.values()), readers_mark()),
+            totals=totals_of(list(checked_payload_by_id.values()), current_decimal_mark()),
             deleted=len(requests_and_versions) - len(questions_and_versions),
             decision=decision,
             reason=reason,
             view=view,
             results=None,
-            narrowed=filter_in(http).query,
+            narrowed=inbox_filter_in(http).query,
         )
     votes = {request_id: BulkVote(id=request_id, seen=seen) for request_id, seen in picks}
     body = BulkVoteBody(
@@ -254,10 +258,12 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
         reason=reason.strip() or None,
         requests=tuple(votes.values()),
     )
-    vote_results = await each(votes, principal, lambda request_id: decide(state, body, votes[request_id]))
+    vote_results = await for_each_item(
+        votes, principal, lambda request_id: cast_bulk_vote(state, body, votes[request_id])
+    )
     # Failures come first.
     results = [
-        (vote_result, await _known(state, vote_result.id))
+        (vote_result, await _find_request_or_none(state, vote_result.id))
         for vote_result in sorted(vote_results, key=lambda vote_result: vote_result.ok)
     ]
     return await render(
@@ -268,5 +274,5 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
         view=view,
         results=results,
         receipt=receipt,
-        narrowed=filter_in(http).query,
+        narrowed=inbox_filter_in(http).query,
     )

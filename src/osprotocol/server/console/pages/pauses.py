@@ -13,7 +13,7 @@ from fastapi.responses import Response
 from osprotocol.protocol._pauses import PauseKind
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.routing import page_router, redirect
 from osprotocol.server.state import RequestState
 
 router = page_router()
@@ -37,4 +37,4 @@ async def change_pause(
         pause_info = await state.engine.set_paused(kind, name, action == "pause", None, principal.name)
     # The key selects a text from `NOTICES` in `rendering.py`. Warnings mean that workers have not confirmed the pause.
     notice_key = "paused-unconfirmed" if pause_info.paused_at and pause_info.warnings else f"{action}d"
-    return see(f"{back if _PAGES_WITH_BUTTONS.fullmatch(back) else '/today'}?done={notice_key}")
+    return redirect(f"{back if _PAGES_WITH_BUTTONS.fullmatch(back) else '/today'}?done={notice_key}")

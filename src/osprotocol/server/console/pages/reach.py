@@ -17,9 +17,9 @@ from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.reach import Address, ReachTest
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.rendering import Given, render
-from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.routes.reach import try_reach
+from osprotocol.server.console.rendering import FormValues, render
+from osprotocol.server.console.routing import page_router, redirect
+from osprotocol.server.routes.reach import send_test_notifications
 from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
@@ -32,8 +32,8 @@ DELAYS = {"0": "immediately", "5": "after 5 minutes", "10": "after 10 minutes", 
 _MINUTE_MS = 60 * US_PER_S // US_PER_MS
 
 
-async def reach_values(request: Request, state: ScopedState) -> dict[str, Any]:
-    """Return the variables of the template `_reach.html`: the user's own addresses, or everybody's for an admin.
+async def reach_variables(request: Request, state: ScopedState) -> dict[str, Any]:
+    """Return the variables of the template `_read_reach.html`: the user's own addresses, or everybody's for an admin.
 
     ``keeps_reach`` says whether the user is such an admin. ``sent`` has the values that prefill the form.
     """
@@ -45,16 +45,16 @@ async def reach_values(request: Request, state: ScopedState) -> dict[str, Any]:
         reach = await state.services.addresses.all()
     else:
         reach = [await state.services.addresses.get(state.principal.name)]
-    return {"reach": reach, "channels": channels, "delays": DELAYS, "keeps_reach": is_user_admin, "sent": Given()}
+    return {"reach": reach, "channels": channels, "delays": DELAYS, "keeps_reach": is_user_admin, "sent": FormValues()}
 
 
 @router.get(PATH)
 async def reach_page(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
     """Show the addresses, and the form that adds one, on a page of their own."""
-    return await _page(request, state)
+    return await _render_page(request, state)
 
 
-async def _page(
+async def _render_page(
     request: Request,
     state: ScopedState,
     *,
@@ -63,7 +63,7 @@ async def _page(
     test_results: list[ReachTest] | None = None,
 ) -> HTMLResponse:
     """Render the page, with an error and the `submitted` fields that caused it, or with a test's results."""
-    values = {**await reach_values(request, state), "sent": Given(submitted or {})}
+    values = {**await reach_variables(request, state), "sent": FormValues(submitted or {})}
     status = 200 if problem is None else problem.http_status
     headers = {"Cache-Control": "no-store"}
     return await render(
@@ -76,14 +76,14 @@ async def change_reach(request: Request, state: RequestState, principal: AnyUser
     """Add or remove an address, or test all addresses of an owner, as the field ``action`` says."""
     form = await request.form(max_files=0)
     submitted = {name: str(value).strip() for name, value in form.items()}
-    # `Given` is a dict that returns "" for a missing key.
-    fields = Given(submitted)
+    # `FormValues` is a dict that returns "" for a missing key.
+    fields = FormValues(submitted)
     owner = fields["owner"] or principal.name
     try:
         if identity(owner) != identity(principal.name):
             principal.check(Permission.PEOPLE)
         if fields["action"] == "test":
-            return await _page(request, state, test_results=await try_reach(request, state, owner))
+            return await _render_page(request, state, test_results=await send_test_notifications(request, state, owner))
         # Notifications contain links that answer requests, so a leaked token must not be able to redirect them.
         principal.check_session("change addresses for notifications")
         current_addresses = (await state.services.addresses.get(owner)).addresses
@@ -94,17 +94,17 @@ async def change_reach(request: Request, state: RequestState, principal: AnyUser
             if (address.channel, address.to) != (fields["channel"], fields["to"])
         ]
         if fields["action"] == "add":
-            new_addresses.append(_address(fields))
+            new_addresses.append(_parse_address(fields))
         elif fields["action"] != "remove":
             raise InvalidOptionError("action", f"{fields['action'][:40]!r} does not exist")
         with acting_as(principal):
             await state.services.addresses.set(owner, new_addresses, by=principal.name)
     except OSProtocolError as error:
-        return await _page(request, state, problem=error, submitted=submitted)
-    return see("/settings?done=saved#reach")
+        return await _render_page(request, state, problem=error, submitted=submitted)
+    return redirect("/settings?done=saved#reach")
 
 
-def _address(fields: Given) -> Address:
+def _parse_address(fields: FormValues) -> Address:
     """Build an address from the form. Its checkboxes also subscribe it to the results of runs, and to problems."""
     if fields["after"] not in DELAYS:
         raise InvalidOptionError("after", "choose one of the listed times")

@@ -18,23 +18,23 @@ from osprotocol.errors import InvalidOptionError, OSProtocolError, RequestNotFou
 from osprotocol.protocol.http import Reassignment
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.rendering import Given, render
+from osprotocol.server.console.rendering import FormValues, render
 from osprotocol.server.console.requests.answering import title_of
-from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.routing import page_router, redirect
 from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
 UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 _FIELDS = ("from", "to", "request", "reason")
-_LISTED = 50
+_MAX_LISTED_REQUESTS = 50
 
 
 @router.get("/settings/reassign")
 async def reassign_page(request: Request, state: RequestState, principal: UserAdmin) -> HTMLResponse:
     """Show the form, with the requests that wait for the user in ``?from=``, or only with the one in ``?request=``."""
-    return await _page(
-        request, state, Given({name: request.query_params.get(name, "") for name in ("from", "request")})
+    return await _render_page(
+        request, state, FormValues({name: request.query_params.get(name, "") for name in ("from", "request")})
     )
 
 
@@ -42,7 +42,7 @@ async def reassign_page(request: Request, state: RequestState, principal: UserAd
 async def reassign_in_console(request: Request, state: RequestState, principal: UserAdmin) -> Response:
     """Reassign the requests and show the result for each. After reassigning a single request, redirect to its page."""
     form = await request.form(max_files=0, max_fields=10)
-    fields = Given({name: str(form.get(name, "")).strip() for name in _FIELDS})
+    fields = FormValues({name: str(form.get(name, "")).strip() for name in _FIELDS})
     try:
         for name in ("from", "to"):
             if not fields[name]:
@@ -53,16 +53,16 @@ async def reassign_in_console(request: Request, state: RequestState, principal: 
                 fields["from"], fields["to"], only_request_id, reason, by=principal.name
             )
     except OSProtocolError as error:
-        return await _page(request, state, fields, problem=error)
+        return await _render_page(request, state, fields, problem=error)
     if only_request_id is not None and results:
-        return see(f"/requests/{quote(results[0].request_id, safe='')}")
-    return await _page(request, state, fields, results=results)
+        return redirect(f"/requests/{quote(results[0].request_id, safe='')}")
+    return await _render_page(request, state, fields, results=results)
 
 
-async def _page(
+async def _render_page(
     request: Request,
     state: ScopedState,
-    fields: Given,
+    fields: FormValues,
     *,
     problem: OSProtocolError | None = None,
     results: list[Reassignment] | None = None,
@@ -88,7 +88,7 @@ async def _page(
         with suppress(RequestNotFoundError, RunNotFoundError):  # deleted meanwhile
             titles[request_id] = title_of(await state.engine.find_request(request_id))
 
-    await asyncio.gather(*(add_title(waiting_request.request_id) for waiting_request in waiting[:_LISTED]))
+    await asyncio.gather(*(add_title(waiting_request.request_id) for waiting_request in waiting[:_MAX_LISTED_REQUESTS]))
     users = await state.services.users.all()
     return await render(
         request,
@@ -97,7 +97,7 @@ async def _page(
         problem=problem,
         values=fields,
         only=only_request,
-        waiting=waiting[:_LISTED],
+        waiting=waiting[:_MAX_LISTED_REQUESTS],
         count_waiting=len(waiting),
         titles=titles,
         results=results,

@@ -37,11 +37,11 @@ from osprotocol.protocol.request import Request
 from osprotocol.server.auth import answer_links
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.pages import inbox, request_by_link
-from osprotocol.server.console.rendering import Given, render
+from osprotocol.server.console.rendering import FormValues, render
 from osprotocol.server.console.requests import answering
 from osprotocol.server.console.requests.answering import question_of
 from osprotocol.server.console.requests.payload import folded_in
-from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.routing import page_router, redirect
 from osprotocol.server.console.schema_forms.entries import Entries, entries_in, first_of
 from osprotocol.server.eligibility import InboxFilter, has_answered, next_of
 from osprotocol.server.http.files import file_response
@@ -50,7 +50,7 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 
-async def _find(state: ScopedState, request_id: str) -> Request:
+async def _find_request(state: ScopedState, request_id: str) -> Request:
     """Return the request with this id, if it is meant for people.
 
     Raises:
@@ -73,8 +73,8 @@ async def request_page(
     # The answer link was not used, because the person is signed in. Remove its secret code from the URL, so that
     # copying the URL does not pass the code on.
     if answer_links.FIELD in http.query_params and principal.request is None:
-        return see(f"/requests/{quote(request_id, safe='')}")
-    return await _show(http, state, await _find(state, request_id), Given())
+        return redirect(f"/requests/{quote(request_id, safe='')}")
+    return await _render_request(http, state, await _find_request(state, request_id), FormValues())
 
 
 @router.get("/requests/{request_id}/files/{sha256}")
@@ -99,27 +99,27 @@ async def answer_request(
 
     The form is shown again, and nothing is recorded, in these cases:
 
-    - The typed answer is ambiguous; see `_is_unclear`.
+    - The typed answer is ambiguous; see `_is_ambiguous_refusal`.
     - The button only adds or removes a row of a list in the form.
     - The person approves without having seen the collapsed parts.
     - The answer is rejected, for example because it is invalid, or the request has changed or closed.
     """
-    request, entries = await _find(state, request_id), await entries_in(http)
-    fields = Given({name: first_of(entries, name) for name in entries})
+    request, entries = await _find_request(state, request_id), await entries_in(http)
+    fields = FormValues({name: first_of(entries, name) for name in entries})
     # This is None unless the button adds or removes a row.
     entries_after_row_edit = answering.form_of(request, entries).edited(fields["decision"])
     is_current = fields["seen"] == request.seen
     sheet = _sheet_of(request, fields["decision"])
-    if _is_unclear(request, fields["decision"], entries):
-        return await _show(http, state, request, fields, entries=entries, status=422)
+    if _is_ambiguous_refusal(request, fields["decision"], entries):
+        return await _render_request(http, state, request, fields, entries=entries, status=422)
     if entries_after_row_edit is not None and is_current:
-        return await _show(http, state, request, fields, entries=entries_after_row_edit, sheet=sheet)
+        return await _render_request(http, state, request, fields, entries=entries_after_row_edit, sheet=sheet)
     if fields["decision"] == "approve" and not fields["viewed"] and request.status == "open" and is_current:
         collapsed_amount = folded_in(answering.prompt_of(request), answering.payload_of(request, principal))
         if collapsed_amount:
             error_text = f"Part of the data is collapsed: {collapsed_amount}. Expand it or tick the box, then approve."
             checkbox_id = f"viewed-{request.id}"
-            return await _show(
+            return await _render_request(
                 http,
                 state,
                 request,
@@ -142,12 +142,12 @@ async def answer_request(
         latest = await state.engine.find_request(request.id)
         # Validation problems are shown at their inputs. Any other error gets one text above the form.
         problems = error.problems if isinstance(error, InvalidAnswerError) else ()
-        error_text, status = "" if problems else _in_words(error, latest, principal), error.http_status
+        error_text, status = "" if problems else _rejection_text(error, latest, principal), error.http_status
         # If someone else has edited the approval meanwhile, drop this person's edits: submitting them again would undo
         # the other person's.
         can_keep_entries = latest.kind != "approval" or fields["seen"] == latest.seen
         entries_to_keep = entries if can_keep_entries else None
-        return await _show(
+        return await _render_request(
             http,
             state,
             latest,
@@ -159,8 +159,8 @@ async def answer_request(
             trouble=error_text,
         )
     if principal.request is not None:
-        return see(request_by_link.address_of(answered.id, fields[answer_links.FIELD]))
-    return await _thanks(state, answered, fields["from"], inbox.filter_in(http))
+        return redirect(request_by_link.answer_link_path(answered.id, fields[answer_links.FIELD]))
+    return await _redirect_after_answer(state, answered, fields["from"], inbox.inbox_filter_in(http))
 
 
 def _sheet_of(request: Request, decision: str) -> str:
@@ -170,7 +170,7 @@ def _sheet_of(request: Request, decision: str) -> str:
     return decision if decision in ("approve", "reject") else ""
 
 
-def _is_unclear(request: Request, decision: str, entries: Entries) -> bool:
+def _is_ambiguous_refusal(request: Request, decision: str, entries: Entries) -> bool:
     """Return whether the person typed a word such as "no", and must still say whether it means False or that text.
 
     This happens only for an agent's interrupt that accepts any value. The form then offers a button for each meaning.
@@ -183,8 +183,8 @@ async def delegate_request(
     request_id: str, http: HttpRequest, state: RequestState, principal: Annotated[Principal, allow(Permission.ANSWER)]
 ) -> Response:
     """Delegate the user's answer to the person in the field ``to``. On an error, show the dialog again."""
-    request, entries = await _find(state, request_id), await entries_in(http)
-    fields = Given({name: first_of(entries, name) for name in entries})
+    request, entries = await _find_request(state, request_id), await entries_in(http)
+    fields = FormValues({name: first_of(entries, name) for name in entries})
     try:
         delegated = await answering.delegate(state, request, fields["to"], fields["reason"])
     except RequestNotFoundError:
@@ -197,18 +197,22 @@ async def delegate_request(
             "to": fields["to"],
             "status": error.http_status,
         }
-        return await _show(http, state, latest, fields, entries=None, problems=(), sheet="delegate", **error_variables)
-    return see(f"/requests/{quote(delegated.id, safe='')}")
+        return await _render_request(
+            http, state, latest, fields, entries=None, problems=(), sheet="delegate", **error_variables
+        )
+    return redirect(f"/requests/{quote(delegated.id, safe='')}")
 
 
-async def _thanks(state: ScopedState, answered: Request, came_from: str, inbox_filter: InboxFilter) -> Response:
+async def _redirect_after_answer(
+    state: ScopedState, answered: Request, came_from: str, inbox_filter: InboxFilter
+) -> Response:
     """Redirect after a recorded answer, according to the page that the form was on.
 
     From a run's page, go back there. From the inbox, go to its next request. Otherwise show the answered request. In
     the URL, ``was`` names the answered request, so that the page can confirm it, and ``at`` the request to open.
     """
     if came_from == "run":
-        return see(f"/runs/{quote(answered.run_id, safe='')}?{urlencode({'was': answered.id})}")
+        return redirect(f"/runs/{quote(answered.run_id, safe='')}?{urlencode({'was': answered.id})}")
     if came_from in ("mine", "all"):
         next_request_id = await next_of(state, came_from, answered, inbox_filter)
         query = {
@@ -217,17 +221,20 @@ async def _thanks(state: ScopedState, answered: Request, came_from: str, inbox_f
             **({"at": next_request_id} if next_request_id else {}),
             "was": answered.id,
         }
-        return see(f"/inbox?{urlencode(query)}")
-    return see(f"/requests/{quote(answered.id, safe='')}")
+        return redirect(f"/inbox?{urlencode(query)}")
+    return redirect(f"/requests/{quote(answered.id, safe='')}")
 
 
-def _in_words(error: OSProtocolError, latest: Request, principal: Principal) -> str:
+def _rejection_text(error: OSProtocolError, latest: Request, principal: Principal) -> str:
     """Return the text that tells a person why their answer was not recorded. `latest` is the request as it is now."""
     # `receipt` says how the request was answered and by whom, with "you" for this person. `_addition` is an optional
     # last clause of the error's message.
     match error:
         case RequestClosedError() | VoteConflictError() if has_answered(principal, latest):
-            return f"{receipt(latest, principal.name)} before, maybe in another tab. This answer was not recorded{error._addition}."
+            return (
+                f"{receipt(latest, principal.name)} before, maybe in another tab. "
+                f"This answer was not recorded{error._addition}."
+            )
         case StaleRequestError():
             return (
                 "This request changed after you opened it, so your answer was not recorded. "
@@ -242,11 +249,11 @@ def _in_words(error: OSProtocolError, latest: Request, principal: Principal) -> 
             return f"Your answer was not recorded: {text}."
 
 
-async def _show(
+async def _render_request(
     http: HttpRequest,
     state: ScopedState,
     request: Request,
-    fields: Given,
+    fields: FormValues,
     *,
     entries: Entries | None = None,
     problems: tuple[tuple[str, str], ...] = (),
@@ -279,7 +286,7 @@ async def _show(
         code = fields[answer_links.FIELD] or http.query_params[answer_links.FIELD]
         return await request_by_link.show(http, state.principal, question, code, **values)
     if fields["from"] in ("mine", "all"):
-        return await inbox.show(http, state, fields["from"], question, **values)
+        return await inbox.render_inbox(http, state, fields["from"], question, **values)
     unable_approvers = dict(question.obstacles.unable)
     # The page warns of approvers who get no notification, except those that it already lists as unable to answer.
     unreached = [name for name in await state.services.addresses.unreached(request) if name not in unable_approvers]

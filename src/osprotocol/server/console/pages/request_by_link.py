@@ -20,11 +20,11 @@ from osprotocol.server.console.rendering import render
 from osprotocol.server.console.requests.answering import Question, payload_of
 from osprotocol.server.http.prefix import url
 
-_AGAIN = "again"
+_RELOADED_PARAMETER = "again"
 """The query parameter that marks the page's own reload, so that it reloads only once."""
 
 
-def address_of(request_id: str, code: str) -> str:
+def answer_link_path(request_id: str, code: str) -> str:
     """Return the path and query of an answer link."""
     return f"/requests/{quote(request_id, safe='')}?{urlencode({FIELD: code})}"
 
@@ -41,10 +41,10 @@ async def show(http: Request, principal: Principal, question: Question, code: st
             input at fault.
     """
     headers = {}
-    if http.headers.get("sec-fetch-site") == "cross-site" and _AGAIN not in http.query_params:
+    if http.headers.get("sec-fetch-site") == "cross-site" and _RELOADED_PARAMETER not in http.query_params:
         # A cross-site navigation omits the session cookie. A reload from our own page sends it, so that a person who
         # is signed in answers as themselves.
-        headers["Refresh"] = f"0; url={url(address_of(question.request.id, code))}&{_AGAIN}=1"
+        headers["Refresh"] = f"0; url={url(answer_link_path(question.request.id, code))}&{_RELOADED_PARAMETER}=1"
     request_path = f"/requests/{quote(question.request.id, safe='')}"
     variables = {"trouble": "", "field": "", **values}
     return await render(

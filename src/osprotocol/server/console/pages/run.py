@@ -25,15 +25,21 @@ from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow, sees_redacted
 from osprotocol.server.console.actions import available_actions, is_paused, rejection_text
 from osprotocol.server.console.offers import Offer, offer_for_page, previews_of
-from osprotocol.server.console.pages.run_logs import log_text, whole_log
-from osprotocol.server.console.pages.run_tabs import EVENTS_PER_PAGE, TABS, data_of, history_for, tab_variables
-from osprotocol.server.console.rendering import Given, notice_of, now, render
-from osprotocol.server.console.requests.answering import answered_last, question_of
-from osprotocol.server.console.routing import linker, page_router, see
-from osprotocol.server.console.summaries.failure import Failure, cause_of, failure_of
+from osprotocol.server.console.pages.run_logs import format_log_line, read_whole_log
+from osprotocol.server.console.pages.run_tabs import (
+    EVENTS_PER_PAGE,
+    TABS,
+    history_filters_for,
+    last_event_data,
+    tab_variables,
+)
+from osprotocol.server.console.rendering import FormValues, notice_of, now, render
+from osprotocol.server.console.requests.answering import just_answered_question, question_of
+from osprotocol.server.console.routing import linker, page_router, redirect
+from osprotocol.server.console.summaries.failure import FailureSummary, cause_of, failure_of
 from osprotocol.server.console.summaries.headline import headline
 from osprotocol.server.console.timelines.recent import LONG_EVENTS, recent_timeline
-from osprotocol.server.console.timelines.timeline import Timeline, clocks
+from osprotocol.server.console.timelines.timeline import Timeline, time_breakdown
 from osprotocol.server.eligibility import answerable
 from osprotocol.server.http.prefix import url
 from osprotocol.server.state import RequestState, ScopedState
@@ -41,20 +47,20 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 Reader = Annotated[Principal, allow(Permission.READ)]
-Action = Literal["pause", "resume", "cancel", "retry", "retry-now", "fork"]
-_COUNTED_CHILDREN = LONG_EVENTS
+ButtonAction = Literal["pause", "resume", "cancel", "retry", "retry-now", "fork"]
+_MAX_COUNTED_CHILDREN = LONG_EVENTS
 """The most unfinished child runs that are counted: as many as a timeline shows without being asked for more."""
-_LISTED_CHECKPOINTS = 3
+_MAX_LISTED_CHECKPOINTS = 3
 """The most checkpoints that the top of the page shows. The details of a step always show that step's checkpoint."""
 
 
 @router.get("/runs/{run_id}")
 async def run_page(run_id: str, request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """Show a run, with the tab that ``?tab=`` selects."""
-    return await _page(request, state, await state.engine.get(run_id))
+    return await _render_page(request, state, await state.engine.get(run_id))
 
 
-async def _page(
+async def _render_page(
     request: Request,
     state: ScopedState,
     update: Update,
@@ -72,8 +78,8 @@ async def _page(
         values: the submitted fields of that action, with which its form is shown again.
     """
     run, open_requests, current_time = update.read(), update.requests(), now(request)
-    timeline = await _timeline(request, state, run)
-    history_filters, link = history_for(state.principal), linker(request)
+    timeline = await _read_timeline(request, state, run)
+    history_filters, link = history_filters_for(state.principal), linker(request)
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history_filters else "timeline"
     answerable_requests = await answerable(state, open_requests)
@@ -91,17 +97,17 @@ async def _page(
         # form's URL. Drop "was", the id of the request that was just answered, so that its receipt is shown only once.
         link=lambda **changes: url(f"/runs/{quote(run.id, safe='')}{link(**{'was': None} | changes)}"),
         headline=headline(run, open_requests, timeline, current_time),
-        failure=await _failure(state, run, timeline),
-        alike=await _alike(state, run),
+        failure=await _read_failure(state, run, timeline),
+        alike=await _count_similar_failures(state, run),
         child_counts=child_counts,
         has_uncounted_children=has_uncounted_children,
         # The state that the workflow has published for clients to read.
         published=decode(await state.engine.state(run.id)),
-        checkpoints=await state.scoped.checkpoints(run.id, _LISTED_CHECKPOINTS)
+        checkpoints=await state.scoped.checkpoints(run.id, _MAX_LISTED_CHECKPOINTS)
         if timeline.may_have_checkpoints
         else [],
         saves_checkpoints=timeline.saves_checkpoints,
-        clocks=clocks(timeline, current_time),
+        clocks=time_breakdown(timeline, current_time),
         skipped=timeline.skipped,
         chapter=timeline.chapter,
         chapter_began=timeline.created_at,
@@ -115,11 +121,11 @@ async def _page(
         answerable=answerable_requests,
         question=await question_of(state, answerable_requests[0], run=run) if answerable_requests else None,
         open_requests=open_requests,
-        successor=await _successor(state, run),
-        answered=await answered_last(state, request.query_params.get("was")),
+        successor=await _read_successor(state, run),
+        answered=await just_answered_question(state, request.query_params.get("was")),
         address=state.address,
         problem=None if problem is None else rejection_text(problem.code, str(problem), run.id),
-        values=Given(values or {}),
+        values=FormValues(values or {}),
         notice=await _notice(state, run, request.query_params.get("done", "")),
         **await tab_variables(tab, request, state, run, timeline),
     )
@@ -138,7 +144,7 @@ async def _notice(state: ScopedState, run: RunSnapshot, notice_key: str) -> str 
     return notice_of(notice_key, run)
 
 
-async def _timeline(request: Request, state: ScopedState, run: RunSnapshot) -> Timeline:
+async def _read_timeline(request: Request, state: ScopedState, run: RunSnapshot) -> Timeline:
     """Return the timeline to show: that of the run's current chapter, or only its end if the chapter is long.
 
     A long chapter is still read in full if the URL asks for that (``whole``), filters the bars (``only``), or selects a
@@ -166,18 +172,18 @@ async def _count_children(state: ScopedState, run: RunSnapshot, timeline: Timeli
     may_have_children = timeline.skipped or any(bar.kind == "child" and not bar.outcome for bar in timeline.bars)
     if run.status.is_final or not may_have_children:
         return {}, False
-    children, has_more = await state.scoped.unfinished_children(run.id, _COUNTED_CHILDREN)
+    children, has_more = await state.scoped.unfinished_children(run.id, _MAX_COUNTED_CHILDREN)
     return count_activities(child.activity for child in children), has_more
 
 
-async def _failure(state: ScopedState, run: RunSnapshot, timeline: Timeline) -> Failure | None:
+async def _read_failure(state: ScopedState, run: RunSnapshot, timeline: Timeline) -> FailureSummary | None:
     """Return the summary of why the run failed; None if it did not fail."""
     bar = cause_of(run, timeline)
     events = [] if bar is None or not bar.event else await state.engine.read_events(run.id, bar.event - 1, 1)
-    return failure_of(run, timeline, data_of(events))
+    return failure_of(run, timeline, last_event_data(events))
 
 
-async def _alike(state: ScopedState, run: RunSnapshot) -> int:
+async def _count_similar_failures(state: ScopedState, run: RunSnapshot) -> int:
     """Count the workflow's other runs that failed for the same reason in the last day and were not retried."""
     if run.failure is None:
         return 0
@@ -188,7 +194,7 @@ async def _alike(state: ScopedState, run: RunSnapshot) -> int:
     return failures.runs - (is_recent and run.successor is None and run.parent_id is None)
 
 
-async def _successor(state: ScopedState, run: RunSnapshot) -> RunSnapshot | None:
+async def _read_successor(state: ScopedState, run: RunSnapshot) -> RunSnapshot | None:
     """Return the run that continues this one, such as its retry; None if there is none or it cannot be read."""
     try:
         return None if run.successor is None else (await state.engine.get(run.successor)).read()
@@ -203,8 +209,8 @@ async def log_file(run_id: str, state: RequestState, principal: Reader) -> Respo
     run_id = (await state.engine.get(run_id)).run_id
 
     async def text() -> AsyncIterator[bytes]:
-        async for lines in whole_log(state.engine, run_id):
-            yield "".join(log_text(line) + "\n" for line in lines).encode("utf-8", "backslashreplace")
+        async for lines in read_whole_log(state.engine, run_id):
+            yield "".join(format_log_line(line) + "\n" for line in lines).encode("utf-8", "backslashreplace")
 
     headers = {"Content-Disposition": f'attachment; filename="{run_id}.log"'}
     return StreamingResponse(text(), media_type="text/plain; charset=utf-8", headers=headers)
@@ -216,7 +222,7 @@ async def log_file(run_id: str, state: RequestState, principal: Reader) -> Respo
 @router.post("/runs/{run_id}/{action}")
 async def steer(
     run_id: str,
-    action: Action,
+    action: ButtonAction,
     request: Request,
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.STEER)],
@@ -227,8 +233,8 @@ async def steer(
     """
     execution = await state.client.get(run_id)
     form = await request.form(max_files=0)
-    # `Given` is a dict that returns "" for a missing key.
-    fields = Given({key: value for key, value in form.items() if isinstance(value, str) and key != "csrf"})
+    # `FormValues` is a dict that returns "" for a missing key.
+    fields = FormValues({key: value for key, value in form.items() if isinstance(value, str) and key != "csrf"})
     reason, target_run_id = fields["reason"].strip() or None, execution.id
     try:
         with acting_as(principal):
@@ -256,5 +262,5 @@ async def steer(
                     assert_never(action)
     except OSProtocolError as error:
         update = await state.engine.get(execution.id)
-        return await _page(request, state, update, problem=error, values={**fields, "action": action})
-    return see(f"/runs/{quote(target_run_id)}?done={notice_key}")
+        return await _render_page(request, state, update, problem=error, values={**fields, "action": action})
+    return redirect(f"/runs/{quote(target_run_id)}?done={notice_key}")

@@ -63,14 +63,14 @@ async def log_page(
         # a second page.
         newest = await engine.logs(run.id, 0, -(LINES_PER_PAGE + 1))
         if len(newest) <= LINES_PER_PAGE:
-            return LogPage(newest, failure=_failure_line(newest, run))
-    all_lines = [line async for batch in whole_log(engine, run.id) for line in batch]
+            return LogPage(newest, failure=_failure_line_number(newest, run))
+    all_lines = [line async for batch in read_whole_log(engine, run.id) for line in batch]
     matching_lines = [
         line
         for line in all_lines
         if (not levels or line.level in levels or line.level not in LEVELS)
         and (not key or line.key == key)
-        and text.casefold() in f"{line.message} {line.step or ''} {_fields(line)}".casefold()
+        and text.casefold() in f"{line.message} {line.step or ''} {_format_fields(line)}".casefold()
     ]
     # The double negation rounds the division up.
     pages = max(1, -(-len(matching_lines) // LINES_PER_PAGE))
@@ -78,11 +78,18 @@ async def log_page(
     end = len(matching_lines) - (page - 1) * LINES_PER_PAGE
     page_lines = matching_lines[max(0, end - LINES_PER_PAGE) : end]
     return LogPage(
-        page_lines, page, pages, len(matching_lines), level if levels else "", text, key, _failure_line(page_lines, run)
+        page_lines,
+        page,
+        pages,
+        len(matching_lines),
+        level if levels else "",
+        text,
+        key,
+        _failure_line_number(page_lines, run),
     )
 
 
-def _failure_line(lines: Sequence[LogLine], run: RunSnapshot) -> int:
+def _failure_line_number(lines: Sequence[LogLine], run: RunSnapshot) -> int:
     """Return the number of the line among `lines` that best explains a failed run; 0 if there is none.
 
     That is the last traceback of the step that failed the run, or else the last line with the level ``error``.
@@ -96,7 +103,7 @@ def _failure_line(lines: Sequence[LogLine], run: RunSnapshot) -> int:
     return max(step_traceback_numbers or [line.number for line in lines if line.level == "error"], default=0)
 
 
-async def whole_log(engine: Engine, run_id: str) -> AsyncIterator[list[LogLine]]:
+async def read_whole_log(engine: Engine, run_id: str) -> AsyncIterator[list[LogLine]]:
     """Yield every stored log line of a run, in batches."""
     after = 0
     while lines := await engine.logs(run_id, after, 1_000):
@@ -104,15 +111,15 @@ async def whole_log(engine: Engine, run_id: str) -> AsyncIterator[list[LogLine]]
         after = lines[-1].number
 
 
-def _fields(line: LogLine) -> str:
+def _format_fields(line: LogLine) -> str:
     """Format a line's structured fields as ``name=value`` pairs."""
     return " ".join(f"{name}={as_text(value)}" for name, value in line.fields.items())
 
 
-def log_text(line: LogLine) -> str:
+def format_log_line(line: LogLine) -> str:
     """Format a line for the downloaded file: a single line without control sequences, whatever the message holds."""
     step = f" [{line.step}]" if line.step else ""
-    fields = f" {_fields(line)}" if line.fields else ""
+    fields = f" {_format_fields(line)}" if line.fields else ""
     plain = f"{to_iso(from_datetime(line.at))} {line.level}{step} {line.message}{fields}"
     # Backslashes are doubled first, so that they cannot be mistaken for the escapes that are added here.
     return escape_invisible(plain.replace("\\", "\\\\"))

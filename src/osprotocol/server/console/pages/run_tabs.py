@@ -25,8 +25,8 @@ from osprotocol.server.auth.permissions import Permission, Principal
 from osprotocol.server.console.offers import previews_of
 from osprotocol.server.console.pages.run_logs import LINES_PER_PAGE, LogPage, log_page
 from osprotocol.server.console.rendering import now
-from osprotocol.server.console.routing import number_in
-from osprotocol.server.console.summaries.failure import cause_of, ended_by
+from osprotocol.server.console.routing import integer_parameter
+from osprotocol.server.console.summaries.failure import cause_of, is_cause_of_failure
 from osprotocol.server.console.timelines.groups import ViewOptions
 from osprotocol.server.console.timelines.timeline import Bar, Timeline
 from osprotocol.server.console.timelines.waterfall import waterfall
@@ -35,45 +35,45 @@ from osprotocol.server.state import ScopedState
 
 TABS = {"timeline": "Timeline", "logs": "Log", "values": "Input and output", "events": "History"}
 """The label of each tab, by its value of ``?tab=``."""
-HISTORY = {"events": "All events", "requests": "Requests", "audit": "Actions of people"}
+HISTORY_FILTERS = {"events": "All events", "requests": "Requests", "audit": "Actions of people"}
 """The labels of the filters within the history tab. Each filter has its own value of ``?tab=``."""
 EVENTS_PER_PAGE = 100
 _MAX_AUDIT_ENTRIES = 200
 
 
-def history_for(principal: Principal) -> dict[str, str]:
+def history_filters_for(principal: Principal) -> dict[str, str]:
     """Return the history filters that a principal may use."""
-    return {key: label for key, label in HISTORY.items() if key != "audit" or principal.may(Permission.AUDIT)}
+    return {key: label for key, label in HISTORY_FILTERS.items() if key != "audit" or principal.may(Permission.AUDIT)}
 
 
 async def tab_variables(
     tab: str, request: Request, state: ScopedState, run: RunSnapshot, timeline: Timeline
 ) -> dict[str, Any]:
-    """Return the template variables for a key of `TABS` or `HISTORY`.
+    """Return the template variables for a key of `TABS` or `HISTORY_FILTERS`.
 
-    The caller must check with `history_for` that the user may see the tab.
+    The caller must check with `history_filters_for` that the user may see the tab.
     """
     match tab:
         case "logs":
-            return {"logs": await _log(request, state, run)}
+            return {"logs": await _read_log_page(request, state, run)}
         case "values":
-            return await _values(state, run)
+            return await _values_tab(state, run)
         case "requests":
             # `open=None` lists both open and closed requests.
             request_filter, cursor = RequestFilter(open=None, run_id=run.id), request.query_params.get("cursor")
             return {"asked": await state.engine.requests(request_filter, limits.PAGE_SIZE_DEFAULT, cursor)}
         case "events":
-            return await _events(request, state, run)
+            return await _events_tab(request, state, run)
         case "audit":
             # `read_audit` also returns where the next page begins, which this tab does not offer.
             return {"entries": (await read_audit(state, run=run.id, limit=_MAX_AUDIT_ENTRIES))[0]}
         case _:
-            return await _timeline(request, state, run, timeline)
+            return await _timeline_tab(request, state, run, timeline)
 
 
-async def _log(request: Request, state: ScopedState, run: RunSnapshot) -> LogPage:
+async def _read_log_page(request: Request, state: ScopedState, run: RunSnapshot) -> LogPage:
     """Return the log lines that the URL asks for. ``q`` is the search text, and ``of`` the position of a step."""
-    query, after = request.query_params, number_in(request, "after")
+    query, after = request.query_params, integer_parameter(request, "after")
     if after is not None:  # the page's script is following the log: only new lines
         return LogPage(await state.engine.logs(run.id, after, LINES_PER_PAGE))
     return await log_page(
@@ -82,11 +82,11 @@ async def _log(request: Request, state: ScopedState, run: RunSnapshot) -> LogPag
         level=query.get("level", ""),
         text=query.get("q", ""),
         key=query.get("of", ""),
-        page=number_in(request, "page") or 1,
+        page=integer_parameter(request, "page") or 1,
     )
 
 
-async def _values(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
+async def _values_tab(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     """Return the variables of the tab "Input and output": the run's input, result and child runs.
 
     The input is in the first event of the current chapter, and the result in the last event. ``large_input`` and
@@ -97,20 +97,20 @@ async def _values(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
         last_events = await state.engine.read_events(run.id, 0, -1)
     children = await state.engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE_DEFAULT, None)
     return {
-        "input": data_of(first_events).get("input"),
+        "input": last_event_data(first_events).get("input"),
         "large_input": first_events[-1].large if first_events else None,
-        "result": data_of(last_events).get("result"),
+        "result": last_event_data(last_events).get("result"),
         "large_result": last_events[-1].large if last_events else None,
         "children": children.items,
         "more_children": children.next_cursor,
     }
 
 
-async def _events(request: Request, state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
+async def _events_tab(request: Request, state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     """Return the variables for one page of events. Page 1 has the oldest, and the default is the last page."""
     # `run.event` is the number of the newest event. The double negation rounds the division up.
     pages = max(1, -(-run.event // EVENTS_PER_PAGE))
-    page = min(max(number_in(request, "page") or pages, 1), pages)
+    page = min(max(integer_parameter(request, "page") or pages, 1), pages)
     events_before_page = (page - 1) * EVENTS_PER_PAGE
     fetched = await state.engine.read_events(run.id, events_before_page, EVENTS_PER_PAGE)
     # If events of earlier chapters were deleted, the read returns events that belong on a later page.
@@ -118,7 +118,7 @@ async def _events(request: Request, state: ScopedState, run: RunSnapshot) -> dic
     return {"events": events, "page": page, "pages": pages}
 
 
-async def _timeline(request: Request, state: ScopedState, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
+async def _timeline_tab(request: Request, state: ScopedState, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
     """Return the variables of the timeline tab: the waterfall chart and the details of the selected bar.
 
     ``?step=`` selects a bar; the default is the operation that failed the run. ``only``, ``group`` and ``rows`` are
@@ -134,7 +134,7 @@ async def _timeline(request: Request, state: ScopedState, run: RunSnapshot, time
     view = ViewOptions(
         only=query["only"] if query.get("only") in ("failed", "all") else "",
         group=query.get("group", ""),
-        rows=number_in(request, "rows") or 0,
+        rows=integer_parameter(request, "rows") or 0,
         selected=selected,
     )
     return {
@@ -146,7 +146,7 @@ async def _timeline(request: Request, state: ScopedState, run: RunSnapshot, time
         "selected": selected,
         "is_chosen": requested_bar is not None,
         "checkpoint": await _checkpoint_of(state, run, timeline, selected),
-        "detail": None if selected is None else await _detail(state, run, selected, is_cause=selected is cause),
+        "detail": None if selected is None else await _bar_detail(state, run, selected, is_cause=selected is cause),
         "fork_point": await _fork_point(state, run, selected),
     }
 
@@ -162,7 +162,7 @@ async def _checkpoint_of(
     return next((checkpoint for checkpoint in checkpoints if checkpoint.step == bar.name), None)
 
 
-async def _detail(state: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
+async def _bar_detail(state: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
     """Return the details of one bar for `_run_detail.html`: its request, its error or its result.
 
     `is_cause` says that the bar is the operation that failed the run. The top of the page already shows that error with
@@ -170,7 +170,7 @@ async def _detail(state: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: b
     """
     engine = state.engine
     events = await engine.read_events(run.id, bar.event - 1, 1) if bar.event else []
-    event_data = data_of(events)
+    event_data = last_event_data(events)
     detail: dict[str, Any] = {"error": None, "request": None}
     if bar.is_request:
         with suppress(OSProtocolError):  # the request may belong to the run that this one was made from
@@ -183,7 +183,9 @@ async def _detail(state: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: b
     elif bar.outcome == "completed" and "result" in event_data:
         detail["result"], detail["large"] = event_data["result"], events[-1].large
     detail["is_cause"] = is_cause
-    detail["can_retry"] = not is_cause and bar.outcome in ("failed", "cancelled") and ended_by(run, bar.position)
+    detail["can_retry"] = (
+        not is_cause and bar.outcome in ("failed", "cancelled") and is_cause_of_failure(run, bar.position)
+    )
     return detail
 
 
@@ -222,6 +224,6 @@ async def _fork_point(state: ScopedState, run: RunSnapshot, bar: Bar | None) -> 
     return ForkPoint(bar.name if is_name_accepted else bar.position)
 
 
-def data_of(events: list[Event]) -> dict[str, Any]:
+def last_event_data(events: list[Event]) -> dict[str, Any]:
     """Return the data of the last event; empty if there is none."""
     return events[-1].data if events and isinstance(events[-1].data, dict) else {}

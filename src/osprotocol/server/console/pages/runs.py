@@ -1,7 +1,7 @@
 """The list of runs, with its filters and a chart of when the listed runs ended.
 
 The filters are query parameters, which `selection.py` turns into a `Filter`. The form for acting on several runs posts
-to `many.py`.
+to `bulk_actions.py`.
 """
 
 from __future__ import annotations
@@ -20,26 +20,33 @@ from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.actions import actions_on
+from osprotocol.server.console.actions import actions_for_statuses
 from osprotocol.server.console.offers import offers_for
-from osprotocol.server.console.rendering import Given, now, render
+from osprotocol.server.console.rendering import FormValues, now, render
 from osprotocol.server.console.routing import check_filters, linker, page_router
-from osprotocol.server.console.selection import FIELDS, PERIODS, TIMES, selected, without, written
+from osprotocol.server.console.selection import (
+    FILTER_PARAMETERS,
+    PERIODS,
+    TIME_PARAMETERS,
+    filter_from_query,
+    format_instant,
+    without,
+)
 from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
 from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
-_CHART_PX = 44
+_CHART_HEIGHT_PX = 44
 """The height of the chart."""
-_COLUMNS = {period.length: period.columns for period in PERIODS.values()}
+_COLUMNS_BY_PERIOD = {period.length: period.columns for period in PERIODS.values()}
 """The number of columns in the chart, by the length of its period."""
-_USUAL = PERIODS["7d"].length
+_DEFAULT_CHART_PERIOD = PERIODS["7d"].length
 """The period of the chart if the filter sets none."""
 
 
 @dataclass(frozen=True, slots=True)
-class Picture:
+class EndedRunsChart:
     """The histogram of when the listed runs ended.
 
     Attributes:
@@ -59,16 +66,16 @@ async def runs_page(
 ) -> HTMLResponse:
     """Show one page of the runs that match the URL's filters. Invalid filters give an error and the default list."""
     query, current_time = request.query_params, now(request)
-    filter_values = {name: query[name].strip() for name in FIELDS if query.get(name, "").strip()}
+    filter_values = {name: query[name].strip() for name in FILTER_PARAMETERS if query.get(name, "").strip()}
     problem: OSProtocolError | None = None
     try:
-        check_filters(request, (*FIELDS, "cursor"))
-        run_filter = selected(query, current_time)
+        check_filters(request, (*FILTER_PARAMETERS, "cursor"))
+        run_filter = filter_from_query(query, current_time)
         page = await state.engine.list_runs(run_filter, limits.PAGE_SIZE_DEFAULT, query.get("cursor"))
     except InvalidOptionError as error:
-        problem, run_filter = error, selected(QueryParams(), current_time)
+        problem, run_filter = error, filter_from_query(QueryParams(), current_time)
         page = await state.engine.list_runs(run_filter, limits.PAGE_SIZE_DEFAULT, None)
-    histogram = await _picture(request, state, run_filter, current_time)
+    histogram = await _ended_runs_chart(request, state, run_filter, current_time)
     statistics = await state.client.statistics()
     return await render(
         request,
@@ -77,21 +84,21 @@ async def runs_page(
         problem=problem,
         page=page,
         picture=histogram,
-        number=await _number(state, run_filter, histogram) if page.next_cursor else None,
+        number=await _count_matching_runs(state, run_filter, histogram) if page.next_cursor else None,
         chosen=run_filter,
-        asked=Given(filter_values),
-        query=[(name, value) for name, value in query.multi_items() if value and name in FIELDS],
+        asked=FormValues(filter_values),
+        query=[(name, value) for name, value in query.multi_items() if value and name in FILTER_PARAMETERS],
         # For the template's links: `without` builds the URL without one filter, and `any_time` clears all filters on
         # time.
         without=without(query),
-        any_time=dict.fromkeys(TIMES),
+        any_time=dict.fromkeys(TIME_PARAMETERS),
         statuses=[status.value for status in RunStatus],
         workflows=sorted(
             set(state.engine._catalog().names)
             | {workflow_statistics.workflow for workflow_statistics in statistics.workflows}
         ),
         periods={name: period.words for name, period in PERIODS.items()},
-        actions=actions_on(run_filter.status),
+        actions=actions_for_statuses(run_filter.status),
         offers=await offers_for(state, page.items) if principal.may(Permission.STEER) else {},
         may_steer=principal.may(Permission.STEER),
         may_start=principal.may(Permission.START),
@@ -99,7 +106,9 @@ async def runs_page(
     )
 
 
-async def _number(state: ScopedState, run_filter: Filter, chart_histogram: Picture | None) -> int | None:
+async def _count_matching_runs(
+    state: ScopedState, run_filter: Filter, chart_histogram: EndedRunsChart | None
+) -> int | None:
     """Return the total number of runs that match a filter; None if a histogram cannot provide it.
 
     Counting in general would mean reading every run. The engine's histogram counts the ended runs that no other run
@@ -118,7 +127,9 @@ async def _number(state: ScopedState, run_filter: Filter, chart_histogram: Pictu
     return all_time_histogram.columns[0].failed + all_time_histogram.columns[0].cancelled
 
 
-async def _picture(request: Request, state: ScopedState, run_filter: Filter, current_time: datetime) -> Picture | None:
+async def _ended_runs_chart(
+    request: Request, state: ScopedState, run_filter: Filter, current_time: datetime
+) -> EndedRunsChart | None:
     """Return the histogram of when the matching runs ended.
 
     Return None if the filter searches text or arguments, or matches only unfinished runs, or if the engine rejects the
@@ -133,18 +144,22 @@ async def _picture(request: Request, state: ScopedState, run_filter: Filter, cur
         return None
     end = run_filter.ended_before or current_time
     # Without a bound on when the runs ended, begin where they may have started, but at most 30 days back.
-    start = run_filter.ended_after or max(run_filter.started_after or end - _USUAL, end - PERIODS["30d"].length)
-    columns = _COLUMNS.get(end - start, _COLUMNS[timedelta(days=1)])
+    start = run_filter.ended_after or max(
+        run_filter.started_after or end - _DEFAULT_CHART_PERIOD, end - PERIODS["30d"].length
+    )
+    columns = _COLUMNS_BY_PERIOD.get(end - start, _COLUMNS_BY_PERIOD[timedelta(days=1)])
     try:
         histogram = await state.engine.histogram(replace(run_filter, ended_after=start), columns)
     except (InvalidOptionError, NotPermittedError):
         return None
     link = linker(request)
-    cleared_time_filters = dict.fromkeys(TIMES)
+    cleared_time_filters = dict.fromkeys(TIME_PARAMETERS)
 
     # Each column links to the same list, narrowed to the runs that ended in the column's interval.
     def column_url(start: datetime, end: datetime) -> str:
-        return link(**{**cleared_time_filters, "endedAfter": written(start), "endedBefore": written(end)})
+        return link(**{**cleared_time_filters, "endedAfter": format_instant(start), "endedBefore": format_instant(end)})
 
     run_count = sum(column.completed + column.failed + column.cancelled for column in histogram.columns)
-    return Picture(chart(columns_of(histogram, column_url), _CHART_PX), run_filter.ended_before, run_count)
+    return EndedRunsChart(
+        chart(columns_of(histogram, column_url), _CHART_HEIGHT_PX), run_filter.ended_before, run_count
+    )

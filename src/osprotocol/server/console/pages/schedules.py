@@ -20,7 +20,7 @@ from osprotocol.errors import OSProtocolError, RunError, ScheduleNotFoundError, 
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
-from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.routing import page_router, redirect
 from osprotocol.server.console.submitting import Submission
 from osprotocol.server.console.summaries.schedules import TITLE_BY_GROUP, ScheduleRow, grouped
 from osprotocol.server.routes.schedules import find_schedule
@@ -30,8 +30,8 @@ router = page_router()
 
 Reader = Annotated[Principal, allow(Permission.READ)]
 Starter = Annotated[Principal, allow(Permission.START)]
-_RECENT = 10
-_OVERLAPS = {
+_MAX_RECENT_RUNS = 10
+_TEXT_BY_OVERLAP = {
     "skip": "No new run starts while the last one has not ended.",
     "allow": "Runs may overlap.",
     "cancel": "A new run cancels the last one if it has not ended.",
@@ -42,14 +42,14 @@ _OVERLAPS = {
 @router.get("/schedules")
 async def schedules_page(request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """Show all schedules, with the next tick and the last run of each. Those that need attention come first."""
-    groups = grouped(await _rows(state))
+    groups = grouped(await _read_rows(state))
     return await render(request, "schedules.html", groups=groups, titles=TITLE_BY_GROUP, once=Ids().secret())
 
 
 @router.get("/schedules/{name}")
 async def schedule_page(name: str, request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """Show one schedule: its next ticks, its last runs, and the ticks that it skipped or missed."""
-    return await _show(request, state, name)
+    return await _render_schedule(request, state, name)
 
 
 @router.post("/schedules/{name}/trigger")
@@ -61,17 +61,17 @@ async def trigger(name: str, request: Request, state: RequestState, principal: S
     page opens with the confirmation dialog.
     """
     form = await request.form(max_files=0)
-    row = await _row(state, name)
+    row = await _find_row(state, name)
     submission = Submission(state, str(form.get("once", "")), f"schedule {name}")
     cancels_unannounced = row.replaced_run not in (None, form.get("cancels"))
     # After a double click, the unfinished run may be the one that this very form started. `start_once` then returns it.
     if cancels_unannounced and await submission.earlier_run() is None:
-        return see(f"/schedules/{quote(name, safe='')}?{urlencode({'sheet': f'run-{name}'})}")
+        return redirect(f"/schedules/{quote(name, safe='')}?{urlencode({'sheet': f'run-{name}'})}")
     try:
         run_id = await submission.start_once(lambda: state.engine.trigger(name, principal.name))
     except (RunError, UsageError) as error:
-        return await _show(request, state, name, error)
-    return see(f"/runs/{quote(run_id, safe='')}?done=started")
+        return await _render_schedule(request, state, name, error)
+    return redirect(f"/runs/{quote(run_id, safe='')}?done=started")
 
 
 @router.post("/schedules/{name}/{action}")
@@ -80,26 +80,26 @@ async def change(name: str, action: Literal["pause", "resume"], state: RequestSt
     schedule = await find_schedule(state, name)
     with acting_as(principal):
         await state.engine.change_schedule(schedule.name, action, principal.name)
-    return see(f"/schedules/{quote(name, safe='')}?done=schedule-{action}d")
+    return redirect(f"/schedules/{quote(name, safe='')}?done=schedule-{action}d")
 
 
-async def _rows(state: ScopedState) -> list[ScheduleRow]:
+async def _read_rows(state: ScopedState) -> list[ScheduleRow]:
     return [ScheduleRow(info, details) for info, details in await state.scoped.schedules_with_details()]
 
 
-async def _row(state: ScopedState, name: str) -> ScheduleRow:
-    for row in await _rows(state):
+async def _find_row(state: ScopedState, name: str) -> ScheduleRow:
+    for row in await _read_rows(state):
         if row.info.name == name:
             return row
     raise ScheduleNotFoundError(name)
 
 
-async def _show(
+async def _render_schedule(
     request: Request, state: ScopedState, name: str, problem: OSProtocolError | None = None
 ) -> HTMLResponse:
     """Render a schedule's page. `problem` is the reason why "run now" failed, if it did."""
-    row = await _row(state, name)
-    runs = await state.engine.list_runs(Filter(labels={SCHEDULE_LABEL: name}), _RECENT, None)
+    row = await _find_row(state, name)
+    runs = await state.engine.list_runs(Filter(labels={SCHEDULE_LABEL: name}), _MAX_RECENT_RUNS, None)
     zone = zone_for_display(row.info.zone)
     return await render(
         request,
@@ -110,7 +110,7 @@ async def _show(
         schedule=row.info,
         zone=str(zone),
         ticks=[(tick, tick.astimezone(zone)) for tick in row.info.next_ticks],
-        overlap=_OVERLAPS[row.info.overlap],
+        overlap=_TEXT_BY_OVERLAP[row.info.overlap],
         runs=runs.items,
         once=Ids().secret(),
     )

@@ -19,10 +19,10 @@ from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolE
 from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import GRANTS, Permission, Principal, Role, allow
 from osprotocol.server.auth.sessions import SIGN_IN_LINK_LIFETIME
-from osprotocol.server.console.pages.devices import device_values
-from osprotocol.server.console.pages.reach import reach_values
-from osprotocol.server.console.rendering import THEME_COOKIE, Given, now, render
-from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.pages.devices import device_variables
+from osprotocol.server.console.pages.reach import reach_variables
+from osprotocol.server.console.rendering import THEME_COOKIE, FormValues, now, render
+from osprotocol.server.console.routing import page_router, redirect
 from osprotocol.server.routes.people import ChangeUserBody, NewTokenBody, check_new_token, own_tokens
 from osprotocol.server.state import RequestState, ScopedState
 
@@ -43,10 +43,10 @@ _YEAR_S = 365 * 86_400
 @router.get("/settings")
 async def settings_page(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
     """Show the settings."""
-    return await _page(request, state)
+    return await _render_page(request, state)
 
 
-async def _page(
+async def _render_page(
     request: Request,
     state: ScopedState,
     *,
@@ -79,7 +79,7 @@ async def _page(
         headers={"Cache-Control": "no-store"},
         problem=problem,
         area=area,
-        values=Given(values or {}),
+        values=FormValues(values or {}),
         roles=[role.value for role in Role],
         own_roles=[role.value for role in Role if role in state.principal.roles],
         grants={
@@ -95,8 +95,8 @@ async def _page(
         away=user.away if user is not None and user.away is not None and user.away.until > now(request) else None,
         absences=ABSENCES,
         address=state.address,
-        **await device_values(state),
-        **await reach_values(request, state),
+        **await device_variables(state),
+        **await reach_variables(request, state),
     )
 
 
@@ -104,7 +104,7 @@ async def _page(
 async def choose_theme(request: Request, principal: AnyUser) -> Response:
     """Store the theme, light or dark, in a cookie. Any other value deletes it, so the system's theme applies."""
     theme = str((await request.form(max_files=0)).get("theme", ""))
-    response = see("/settings?done=saved#theme")
+    response = redirect("/settings?done=saved#theme")
     secure = request.url.scheme == "https"
     if theme in ("light", "dark"):
         response.set_cookie(THEME_COOKIE, theme, max_age=_YEAR_S, samesite="strict", httponly=True, secure=secure)
@@ -117,7 +117,7 @@ async def choose_theme(request: Request, principal: AnyUser) -> Response:
 async def choose_password(request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Set the user's own password, which ends their other sessions. An existing password must be entered too."""
     form = await request.form(max_files=0, max_fields=10)
-    authenticator, client_address = authenticator_of(request), authenticator_of(request).address(request)
+    authenticator, client_address = authenticator_of(request), authenticator_of(request).client_address(request)
     try:
         if principal.session is None:
             raise NotPermittedError(principal.name, "choose a password with a token", "sign in with a browser")
@@ -137,9 +137,9 @@ async def choose_password(request: Request, state: RequestState, principal: AnyU
         with acting_as(principal):
             await state.services.users.change(principal.name, password_hash=new_hash, by=principal.name)
     except OSProtocolError as error:
-        return await _page(request, state, problem=error, area="password")
+        return await _render_page(request, state, problem=error, area="password")
     authenticator.notify_rights_changed()
-    response = see("/settings?done=saved#password")
+    response = redirect("/settings?done=saved#password")
     # Changing the password has ended all of the user's sessions, including this one.
     await authenticator.sessions.open(request, response, principal.name)
     return response
@@ -159,8 +159,8 @@ async def choose_deputy(request: Request, state: RequestState, principal: AnyUse
         with acting_as(principal):
             await state.services.users.set_away(principal.name, until, deputy, by=principal.name)
     except OSProtocolError as error:
-        return await _page(request, state, problem=error, area="away", values={"deputy": deputy, "days": days})
-    return see("/settings?done=saved#away")
+        return await _render_page(request, state, problem=error, area="away", values={"deputy": deputy, "days": days})
+    return redirect("/settings?done=saved#away")
 
 
 # --------------------------------------------------------------------------- tokens
@@ -171,7 +171,7 @@ async def add_token(request: Request, state: RequestState, principal: AnyUser) -
     """Create an API token for the user, and show its secret once, in the response."""
     form = await request.form(max_files=0)
     label, days = str(form.get("label", "")).strip(), str(form.get("days", "30"))
-    workflows = _names(form.get("workflows", ""))
+    workflows = _parse_workflow_names(form.get("workflows", ""))
     roles = tuple(str(role) for role in form.getlist("role"))
     values = {"label": label, "days": days, "workflows": ", ".join(workflows), "role": roles}
     try:
@@ -192,8 +192,8 @@ async def add_token(request: Request, state: RequestState, principal: AnyUser) -
                 principal.name, label, roles, workflows=body.workflows, expires_at=expires_at, by=principal.name
             )
     except OSProtocolError as error:
-        return await _page(request, state, problem=error, area="token", values=values)
-    return await _page(request, state, secret=secret)
+        return await _render_page(request, state, problem=error, area="token", values=values)
+    return await _render_page(request, state, secret=secret)
 
 
 @router.post("/settings/tokens/{token_id}/revoke")
@@ -205,7 +205,7 @@ async def revoke_token(token_id: str, request: Request, state: RequestState, pri
     with acting_as(principal):
         await state.services.tokens.revoke(token_id, by=principal.name)
     authenticator_of(request).notify_rights_changed()
-    return see("/settings?done=revoked#tokens")
+    return redirect("/settings?done=revoked#tokens")
 
 
 # --------------------------------------------------------------------------- people
@@ -222,7 +222,10 @@ async def add_user(request: Request, state: RequestState, principal: UserAdmin) 
         if "/" in name:
             raise InvalidOptionError("name", "contains a slash")
         with acting_as(principal):
-            groups, workflows = _lines(form.get("groups", "")), _names(form.get("workflows", ""))
+            groups, workflows = (
+                _parse_group_names(form.get("groups", "")),
+                _parse_workflow_names(form.get("workflows", "")),
+            )
             user = await state.services.users.add(
                 name, roles, groups=groups, workflows=workflows or None, by=principal.name
             )
@@ -232,8 +235,8 @@ async def add_user(request: Request, state: RequestState, principal: UserAdmin) 
             "role": roles,
             **{field: str(form.get(field, "")) for field in ("groups", "workflows")},
         }
-        return await _page(request, state, problem=error, area="user", values=submitted)
-    return await _with_link(request, state, user.name)
+        return await _render_page(request, state, problem=error, area="user", values=submitted)
+    return await _render_with_sign_in_link(request, state, user.name)
 
 
 @router.post("/settings/users/{name}")
@@ -250,15 +253,15 @@ async def change_user(name: str, request: Request, state: RequestState, principa
         if await state.services.users.find(name) is None:
             raise InvalidOptionError("user", f"{name[:40]!r} does not exist")
         if action == "link":
-            return await _with_link(request, state, name)
+            return await _render_with_sign_in_link(request, state, name)
         disabled = {"disable": True, "enable": False}.get(action)
         if disabled is None and (not roles or not set(roles) <= {role.value for role in Role}):
             raise InvalidOptionError("roles", "choose at least one of the roles")
         change = ChangeUserBody.model_validate({"roles": roles if disabled is None else None, "disabled": disabled})
         # None leaves a setting unchanged. An empty workflows field gives (), which lifts the restriction to some
         # workflows.
-        groups = _lines(form["groups"]) if disabled is None and "groups" in form else None
-        workflows = _names(form["workflows"]) if disabled is None and "workflows" in form else None
+        groups = _parse_group_names(form["groups"]) if disabled is None and "groups" in form else None
+        workflows = _parse_workflow_names(form["workflows"]) if disabled is None and "workflows" in form else None
         with acting_as(principal):
             user = await state.services.users.change(
                 name,
@@ -271,28 +274,28 @@ async def change_user(name: str, request: Request, state: RequestState, principa
                 keep_an_admin=True,
             )
     except OSProtocolError as error:
-        return await _page(request, state, problem=error, area="people")
+        return await _render_page(request, state, problem=error, area="people")
     authenticator_of(request).notify_rights_changed()
     # If the change has left requests waiting for this user that nobody can decide, offer to reassign them.
     if (await state.services.open_requests.with_stranded(user)).stranded:
-        return see(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
-    return see("/settings?done=saved#people")
+        return redirect(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
+    return redirect("/settings?done=saved#people")
 
 
-def _lines(text: object) -> list[str]:
+def _parse_group_names(text: object) -> list[str]:
     """Parse group names, one on each line, because names from a directory service may contain commas."""
     return [line.strip() for line in str(text).splitlines() if line.strip()]
 
 
-def _names(text: object) -> tuple[str, ...]:
+def _parse_workflow_names(text: object) -> tuple[str, ...]:
     """Parse a comma-separated list of workflow names."""
     return tuple(name.strip() for name in str(text).split(",") if name.strip())
 
 
-async def _with_link(request: Request, state: ScopedState, name: str) -> HTMLResponse:
+async def _render_with_sign_in_link(request: Request, state: ScopedState, name: str) -> HTMLResponse:
     """Create a one-time sign-in link for the user `name`, and render the settings page with that link."""
     with acting_as(state.principal):
         code = await state.services.links.create_sign_in(
             name, now(request) + SIGN_IN_LINK_LIFETIME, by=state.principal.name
         )
-    return await _page(request, state, invited=(name, f"{state.address}/sign-in?code={quote(code)}"))
+    return await _render_page(request, state, invited=(name, f"{state.address}/sign-in?code={quote(code)}"))

@@ -1,7 +1,7 @@
 """Signing in to the console, with a password or a one-time link, and signing out.
 
 A *company account* is one that an identity provider or an authenticating proxy vouches for. `sso.py` handles the
-provider, and both ways end in `enter`. The parameter ``next`` is the path to go to after signing in.
+provider, and both ways end in `sign_in_with_account`. The parameter ``next`` is the path to go to after signing in.
 
 The session cookie is ``SameSite=Strict``, so a browser omits it on a navigation that began on another site, even across
 redirects. In those cases, the page navigates once more by itself, with a ``Refresh`` header.
@@ -22,7 +22,7 @@ from osprotocol.server.auth import csrf
 from osprotocol.server.auth.authenticator import Authenticator, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
-from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.routing import page_router, redirect
 from osprotocol.server.http.prefix import url
 from osprotocol.server.state import RequestState, ScopedState
 
@@ -34,15 +34,15 @@ _LOCAL_PATH = re.compile(r"/(?![/\\])[^\\\x00-\x20\x7f]*\Z")
 It rejects a leading ``//``, backslashes, spaces and control characters, with which a browser could read the text as
 another host.
 """
-_WRONG = "The name or password is wrong."
+_WRONG_CREDENTIALS = "The name or password is wrong."
 _NO_COOKIE = (
     "The browser did not keep the cookie of this sign-in. Allow cookies for this site; an admin can check that its "
     "address is the one in --public-url."
 )
-_USED = "This link was already used or has expired. Ask for a new link, or use your password."
+_LINK_USED = "This link was already used or has expired. Ask for a new link, or use your password."
 
 
-def local_path(text: object) -> str:
+def safe_next_path(text: object) -> str:
     """Return `text` if it is a safe path to redirect to after signing in, and otherwise "/".
 
     A safe path leads neither to another site, nor through ``..`` to another application on this host, nor back to the
@@ -61,26 +61,27 @@ async def show_sign_in(request: Request, state: RequestState) -> Response:
     mail scanners open links too. Without a code, the first of these applies:
 
     - A visitor who is signed in is redirected to ``next``.
-    - ``?signed`` means that `enter` has just set the cookie, so the browser must have dropped it. The page says so.
+    - ``?signed`` means that `sign_in_with_account` has just set the cookie, so the browser must have dropped it. The
+      page says so.
     - A visitor from another site reloads the page once, marked with ``?again``.
     - A visitor whom the authenticating proxy names is signed in.
     """
-    next_path = local_path(request.query_params.get("next"))
+    next_path = safe_next_path(request.query_params.get("next"))
     code = request.query_params.get("code", "")[:200]
     if not code:
         if await authenticator_of(request).current_principal(request) is not None:
-            return see(next_path)
+            return redirect(next_path)
         if "signed" in request.query_params:
-            return await sign_in_page(request, next_path, problem=_NO_COOKIE, status=401)
+            return await render_sign_in(request, next_path, problem=_NO_COOKIE, status=401)
         if request.headers.get("sec-fetch-site") == "cross-site" and "again" not in request.query_params:
             # The visitor may have a session whose cookie the browser omitted. A reload from our own page sends it.
             reload_path = f"/sign-in?{urlencode({'next': next_path, 'again': 1})}"
-            return await sign_in_page(request, next_path, headers={"Refresh": f"0; url={url(reload_path)}"})
-        account = authenticator_of(request).company.named_by_proxy(request)
+            return await render_sign_in(request, next_path, headers={"Refresh": f"0; url={url(reload_path)}"})
+        account = authenticator_of(request).company.proxy_account(request)
         if account is not None:
             authenticator_of(request).rate_limiter.spend("sign-ins with a company account", account.subject)
-            return await enter(request, state, account, next_path, "proxy")
-    return await sign_in_page(request, next_path, code=code)
+            return await sign_in_with_account(request, state, account, next_path, "proxy")
+    return await render_sign_in(request, next_path, code=code)
 
 
 @router.post("/sign-in", dependencies=[allow(Permission.PUBLIC)])
@@ -89,18 +90,24 @@ async def sign_in(request: Request, state: RequestState) -> Response:
     # There is no session yet, and so no CSRF token. Check instead that the form came from our own page.
     csrf.check_from_our_page(request)
     form = await request.form(max_files=0, max_fields=10)
-    next_path, code = local_path(form.get("next")), str(form.get("code", ""))[:200]
+    next_path, code = safe_next_path(form.get("next")), str(form.get("code", ""))[:200]
     name, password = str(form.get("name", ""))[:200].strip(), str(form.get("password", ""))
     try:
-        user_name = await (_by_link(request, state, code) if code else _by_password(request, state, name, password))
+        user_name = await (
+            _authenticate_by_link(request, state, code)
+            if code
+            else _authenticate_by_password(request, state, name, password)
+        )
     except TooManyRequestsError as error:
-        return await sign_in_page(
+        return await render_sign_in(
             request, next_path, code=code, name=name, problem=f"{str(error).capitalize()}.", status=429,
             headers={"Retry-After": str(error.retry_after_s)},
         )  # fmt: skip
     if user_name is None:
-        return await sign_in_page(request, next_path, name=name, problem=_USED if code else _WRONG, status=401)
-    response = see(next_path)
+        return await render_sign_in(
+            request, next_path, name=name, problem=_LINK_USED if code else _WRONG_CREDENTIALS, status=401
+        )
+    response = redirect(next_path)
     await authenticator_of(request).sessions.open(request, response, user_name)
     await state.services.audit_log.record("session.open", user_name, "link" if code else "password")
     return response
@@ -115,49 +122,51 @@ async def sign_out(
         raise NotPermittedError(
             principal.name, "sign out", "revoke the token with 'osp token revoke' or in the settings"
         )
-    response = see("/sign-in")
+    response = redirect("/sign-in")
     await authenticator_of(request).sessions.close(request, response)
     await state.services.audit_log.record("session.close", principal.name, principal.via)
     return response
 
 
-async def enter(request: Request, state: ScopedState, account: Account, there: str, via: str) -> Response:
+async def sign_in_with_account(
+    request: Request, state: ScopedState, account: Account, there: str, via: str
+) -> Response:
     """Sign in the user of a company account, and return a page that continues to the path `there`.
 
     `via` names the way of signing in, for the audit log. The response is a page and not a redirect, because a browser
     that comes from another site sends the new cookie only on a navigation from our own page.
 
     Raises:
-        NotPermittedError: the person may not sign in; the error says why. `Company.admit` lists further errors.
+        NotPermittedError: the person may not sign in; the error says why. `Company.sign_in` lists further errors.
     """
     authenticator = authenticator_of(request)
-    name = await authenticator.company.admit(account, via)
+    name = await authenticator.company.sign_in(account, via)
     # `admit` sets the user's roles from the account's groups, so open event streams must check their permissions again.
     authenticator.notify_rights_changed()
     onward = f"/sign-in?{urlencode({'next': there, 'signed': 1})}"
     headers = {"Refresh": f"0; url={url(onward)}"}
-    response = await sign_in_page(request, there, name=name, onward=onward, headers=headers)
+    response = await render_sign_in(request, there, name=name, onward=onward, headers=headers)
     await authenticator.sessions.open(request, response, name)
     await state.services.audit_log.record("session.open", name, via)
     return response
 
 
-async def _by_link(request: Request, state: ScopedState, code: str) -> str | None:
+async def _authenticate_by_link(request: Request, state: ScopedState, code: str) -> str | None:
     """Redeem the code of a one-time link. Return the user's name; None if the code is unknown, used or expired."""
     authenticator = authenticator_of(request)
-    authenticator.rate_limiter.spend("sign-in links", authenticator.address(request))
+    authenticator.rate_limiter.spend("sign-in links", authenticator.client_address(request))
     user = await state.services.links.redeem_sign_in(code)
     return None if user is None else user.name
 
 
-async def _by_password(request: Request, state: ScopedState, name: str, password: str) -> str | None:
+async def _authenticate_by_password(request: Request, state: ScopedState, name: str, password: str) -> str | None:
     """Check a name and a password. Return the user's name as it is stored; None if either is wrong.
 
     Raises:
         TooManyRequestsError: too many sign-ins have failed, or too many are in progress.
     """
     authenticator: Authenticator = authenticator_of(request)
-    client_address = authenticator.address(request)
+    client_address = authenticator.client_address(request)
     # The try counts as failed until `record_sign_in` resets the count.
     authenticator.rate_limiter.begin_sign_in(client_address, name)
     user = await state.services.users.find(name)
@@ -175,7 +184,7 @@ async def _by_password(request: Request, state: ScopedState, name: str, password
     return None
 
 
-async def sign_in_page(
+async def render_sign_in(
     request: Request,
     there: str,
     *,
@@ -198,7 +207,7 @@ async def sign_in_page(
         status: the HTTP status of the response.
         headers: more headers of the response.
     """
-    sso_url = authenticator_of(request).company.way_in
+    sso_url = authenticator_of(request).company.sign_in_url
     return await render(
         request,
         "sign_in.html",

@@ -34,29 +34,29 @@ async def slack_page(
     The parameter is named `proof` because a parameter named ``code`` is dropped from the URL on the way through the
     sign-in page. Keeping the proof there is safe, because it is useless without the user's session.
     """
-    _check_session(principal)
+    _require_browser_session(principal)
     is_valid = await state.services.slack_accounts.is_valid_code(principal.name, member, proof)
-    return await _page(request, "asking" if is_valid else "invalid", member, proof)
+    return await _render_page(request, "asking" if is_valid else "invalid", member, proof)
 
 
 @router.post(PATH)
 async def confirm_slack(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
     """Let the Slack account vote for the user from now on, if the submitted proof is valid."""
-    _check_session(principal)
+    _require_browser_session(principal)
     form = await request.form(max_files=0)
     member, proof = str(form.get("member", "")), str(form.get("proof", ""))
     with acting_as(principal):
         is_confirmed = await state.services.slack_accounts.confirm(principal.name, member, proof)
-    return await _page(request, "confirmed" if is_confirmed else "invalid", member)
+    return await _render_page(request, "confirmed" if is_confirmed else "invalid", member)
 
 
-def _check_session(principal: Principal) -> None:
+def _require_browser_session(principal: Principal) -> None:
     """Raise `NotPermittedError` unless the user is signed in with a browser. An API token is not enough."""
     if principal.session is None:
         raise NotPermittedError(principal.name, "confirm a Slack account with a token", "sign in with a browser")
 
 
-async def _page(request: Request, state: str, member: str, proof: str = "") -> HTMLResponse:
+async def _render_page(request: Request, state: str, member: str, proof: str = "") -> HTMLResponse:
     """Render the page in one of three states: ``asking``, ``confirmed`` or ``invalid``."""
     status = 400 if state == "invalid" else 200
     return await render(request, "slack.html", status=status, state=state, member=member, proof=proof)

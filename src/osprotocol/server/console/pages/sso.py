@@ -2,7 +2,7 @@
 
 `leave` redirects the browser to the identity provider. The provider redirects it to `come_back`, which verifies the
 response and opens a session. A *visit* is one such round trip. Its state, including the path to continue at afterwards,
-is kept in a cookie (``server/sso/visit.py``). The protocol itself is in ``server/sso/provider.py``.
+is kept in a cookie (``server/sso/flow.py``). The protocol itself is in ``server/sso/provider.py``.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from starlette.exceptions import HTTPException
 from osprotocol.errors import EngineError, OSProtocolError
 from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, allow
-from osprotocol.server.console.pages.sign_in import enter, local_path, sign_in_page
-from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.sso.provider import BACK, Provider, ScopeRejectedError
+from osprotocol.server.console.pages.sign_in import render_sign_in, safe_next_path, sign_in_with_account
+from osprotocol.server.console.routing import page_router, redirect
+from osprotocol.server.sso.provider import REDIRECT_PATH, Provider, ScopeRejectedError
 from osprotocol.server.state import RequestState
 
 router = page_router()
 
-_NO_VISIT = "This sign-in took too long, or it began in another browser. Try again."
+_NO_VISIT_MESSAGE = "This sign-in took too long, or it began in another browser. Try again."
 
 _log = logging.getLogger("osprotocol.server")
 
@@ -34,7 +34,9 @@ async def leave(request: Request) -> Response:
 
     This is a GET route behind a link, because the console's forms may not lead to another site.
     """
-    return await _begin_visit(request, _provider(request), local_path(request.query_params.get("next")))
+    return await _begin_visit(
+        request, _rate_limited_provider(request), safe_next_path(request.query_params.get("next"))
+    )
 
 
 async def _begin_visit(request: Request, provider: Provider, next_path: str, dropped_scopes: int = 0) -> Response:
@@ -42,38 +44,38 @@ async def _begin_visit(request: Request, provider: Provider, next_path: str, dro
 
     `dropped_scopes` is how many optional OAuth scopes to leave out, because the provider has rejected earlier visits.
     """
-    visits = authenticator_of(request).company.visits
+    visits = authenticator_of(request).company.flow_cookies
     visit = visits.begin(next_path, dropped_scopes)
     try:
-        response = see(await provider.way(visit))
+        response = redirect(await provider.authorization_url(visit))
     except EngineError as error:
-        return await _refuse(request, next_path, error)
-    visits.keep(visit, response)
+        return await _render_failure(request, next_path, error)
+    visits.store(visit, response)
     return response
 
 
-@router.get(BACK, dependencies=[allow(Permission.PUBLIC)])
+@router.get(REDIRECT_PATH, dependencies=[allow(Permission.PUBLIC)])
 async def come_back(request: Request, state: RequestState) -> Response:
     """Handle the provider's callback: sign in the user whose account it confirms, or show why that failed."""
-    provider, authenticator = _provider(request), authenticator_of(request)
-    visit = authenticator.company.visits.find(request)
+    provider, authenticator = _rate_limited_provider(request), authenticator_of(request)
+    visit = authenticator.company.flow_cookies.find(request)
     if visit is None:
-        return await sign_in_page(request, "/", problem=_NO_VISIT, status=401)
-    next_path = local_path(visit.there)
+        return await render_sign_in(request, "/", problem=_NO_VISIT_MESSAGE, status=401)
+    next_path = safe_next_path(visit.next_path)
     try:
         account = await provider.account(visit, request.query_params)
-        response = await enter(request, state, account, next_path, "sso")
+        response = await sign_in_with_account(request, state, account, next_path, "sso")
     except ScopeRejectedError:
         # Try again with one scope fewer. The count is kept only in this browser's cookie: anyone can fake this error,
         # and could otherwise stop the server from reading the groups of other users.
-        return await _begin_visit(request, provider, next_path, visit.dropped + 1)
+        return await _begin_visit(request, provider, next_path, visit.dropped_scopes + 1)
     except OSProtocolError as error:
-        response = await _refuse(request, next_path, error)
-    authenticator.company.visits.end(response)
+        response = await _render_failure(request, next_path, error)
+    authenticator.company.flow_cookies.end(response)
     return response
 
 
-def _provider(request: Request) -> Provider:
+def _rate_limited_provider(request: Request) -> Provider:
     """Return the identity provider, and count the request against the rate limit of the client's IP address.
 
     The response is a 404 if no provider is configured.
@@ -81,11 +83,11 @@ def _provider(request: Request) -> Provider:
     authenticator = authenticator_of(request)
     if authenticator.company.provider is None:
         raise HTTPException(404)
-    authenticator.rate_limiter.spend("sign-ins with a company account", authenticator.address(request))
+    authenticator.rate_limiter.spend("sign-ins with a company account", authenticator.client_address(request))
     return authenticator.company.provider
 
 
-async def _refuse(request: Request, next_path: str, error: OSProtocolError) -> Response:
+async def _render_failure(request: Request, next_path: str, error: OSProtocolError) -> Response:
     """Log the error and show it on the sign-in page, where the other ways to sign in still work."""
     _log.warning("sign-in with a company account: %s", error)
-    return await sign_in_page(request, next_path, problem=f"{error}.", status=error.http_status)
+    return await render_sign_in(request, next_path, problem=f"{error}.", status=error.http_status)

@@ -18,9 +18,9 @@ from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.webhook import WebhookTest
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.rendering import Given, render
-from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.routes.webhooks import try_webhook
+from osprotocol.server.console.rendering import FormValues, render
+from osprotocol.server.console.routing import page_router, redirect
+from osprotocol.server.routes.webhooks import send_test_message
 from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
@@ -32,10 +32,10 @@ PATH = "/settings/webhooks"
 @router.get(PATH)
 async def webhooks_page(request: Request, state: RequestState, principal: WebhookAdmin) -> HTMLResponse:
     """List all webhooks, with a form to add another."""
-    return await _page(request, state)
+    return await _render_page(request, state)
 
 
-async def _page(
+async def _render_page(
     request: Request,
     state: ScopedState,
     *,
@@ -62,7 +62,7 @@ async def _page(
         headers={"Cache-Control": "no-store"},
         webhooks=await state.services.webhooks.all(),
         problem=problem,
-        values=Given(values or {"events": " ".join(DEFAULT_EVENTS)}),
+        values=FormValues(values or {"events": " ".join(DEFAULT_EVENTS)}),
         secret=new_secret,
         tested=test_result,
     )
@@ -79,11 +79,11 @@ async def add_webhook(request: Request, state: RequestState, principal: WebhookA
                 values["name"], values["url"], values["events"].split(), by=principal.name
             )
     except OSProtocolError as error:
-        return await _page(request, state, problem=error, values=values)
+        return await _render_page(request, state, problem=error, values=values)
     return (
-        see(f"{PATH}?done=saved")
+        redirect(f"{PATH}?done=saved")
         if secret is None
-        else await _page(request, state, new_secret=(values["name"], secret))
+        else await _render_page(request, state, new_secret=(values["name"], secret))
     )
 
 
@@ -96,9 +96,9 @@ async def change_webhook(
     with acting_as(principal):
         match action:
             case "test":
-                return await _page(request, state, test_result=(name, await try_webhook(state, name)))
+                return await _render_page(request, state, test_result=(name, await send_test_message(state, name)))
             case "rotate":
-                return await _page(
+                return await _render_page(
                     request, state, new_secret=(name, await services.webhooks.rotate_secret(name, by=principal.name))
                 )
             case "on":
@@ -109,4 +109,4 @@ async def change_webhook(
                 await services.webhooks.delete(name, by=principal.name)
             case _:
                 raise InvalidOptionError("action", f"{action[:40]!r} does not exist")
-    return see(f"{PATH}?done=saved#{quote(name)}")
+    return redirect(f"{PATH}?done=saved#{quote(name)}")

@@ -22,8 +22,8 @@ from osprotocol._lifecycle.eligibility import max_approvals_of
 from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._services.accounts.open_requests import Obstacles
-from osprotocol._text.refusals import is_refusal
-from osprotocol._text.status import ending, excluded_from, outstanding, receipt, starters_text
+from osprotocol._text.refusals import sounds_like_no
+from osprotocol._text.status import ending, excluded_from, outstanding_approvers, receipt, starters_text
 from osprotocol._values.edits.unchanged_parts import zones_in
 from osprotocol._values.type_metadata import notes_in
 from osprotocol.errors import InvalidAnswerError, NotPermittedError, OSProtocolError, RunNotFoundError
@@ -33,12 +33,12 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.answer_links import needs_sign_in
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Principal, permission_to_answer, sees_redacted
-from osprotocol.server.console.language import readers_mark
+from osprotocol.server.console.language import current_decimal_mark
 from osprotocol.server.console.requests.documents import with_documents
 from osprotocol.server.console.requests.payload import folded_in, payload
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Form
-from osprotocol.server.console.schema_forms.parsing import read
+from osprotocol.server.console.schema_forms.parsing import parse_form
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.console.visible import folded
 from osprotocol.server.eligibility import next_of, voter_slot_or_denial
@@ -163,7 +163,7 @@ class Question:
     @property
     def waiting_for(self) -> list[str]:
         """Named approvers who could still vote, and groups whose members could."""
-        return outstanding(self.request)
+        return outstanding_approvers(self.request)
 
     @property
     def is_last_rejection(self) -> bool:
@@ -241,7 +241,7 @@ def _is_skipped_with_value(request: Request) -> bool:
     return is_about_step and not is_about_undo(request.kind, request.payload)
 
 
-async def answered_last(state: ScopedState, was: str | None) -> Question | None:
+async def just_answered_question(state: ScopedState, was: str | None) -> Question | None:
     """Return the request that the user has just answered, so that the next page can confirm the answer.
 
     `was` is that request's id, from the query parameter of the same name. Return None if it is None, or if the request
@@ -286,13 +286,13 @@ def form_of(request: Request, entries: Entries | None, problems: Iterable[tuple[
     # If `large` is set, the request may hold only a preview of the answer, which must not prefill the form.
     initial = ABSENT if initial is None or request.large is not None else initial
     # JSON holds only the UTC offset of a time. The name of its time zone is in the payload's type metadata.
-    zones = zones_in(request.payload, notes_in(request._editable_annex))
+    zones = zones_in(request.payload, notes_in(request._editable_type_metadata))
     return Form(
         schema_of(request),
         entries,
         problems,
         known=initial,
-        mark=readers_mark(),
+        mark=current_decimal_mark(),
         zones=zones,
         prefix=f"q-{request.id}-",
     )
@@ -323,12 +323,12 @@ def refusal_in(request: Request, entries: Entries) -> str:
     if not is_untyped_interrupt(request):
         return ""
     form = form_of(request, entries)
-    value = read(form).value
+    value = parse_form(form).value
     raw_text = form.root.value.strip()
     # The field expects JSON, but people type a plain no, without quotes.
     if value is ABSENT and not raw_text.startswith(("{", "[")):
         value = raw_text
-    return value if is_refusal(value) else ""
+    return value if sounds_like_no(value) else ""
 
 
 async def answer(state: ScopedState, request: Request, submitted: Mapping[str, str], entries: Entries) -> Request:
@@ -391,7 +391,7 @@ def _edited_payload(request: Request, entries: Entries) -> Any:
     # The hidden field "form" is submitted only together with the fields that edit the payload.
     if request.schema_ is None or "form" not in entries:
         return None
-    value, problems = read(form_of(request, entries))
+    value, problems = parse_form(form_of(request, entries))
     # If no field was touched, `read` returns the initial value itself.
     if value is request.payload:
         return None
@@ -416,7 +416,7 @@ def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
     if not is_answer and not (request.kind == "attention" and decision == "skip"):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))
     # A gate was added to the run from outside, so no Python type in the run's code loads its answer.
-    parsed = read(form_of(request, entries), is_typed=not request.gate)
+    parsed = parse_form(form_of(request, entries), is_typed=not request.gate)
     if parsed.value is ABSENT or parsed.problems:
         raise InvalidAnswerError(request.run_id, request.id, parsed.problems)
     return {"action": "skip", "value": parsed.value} if decision == "skip" else parsed.value

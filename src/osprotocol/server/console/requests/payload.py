@@ -19,7 +19,7 @@ from markupsafe import Markup
 
 from osprotocol._text import facts, format
 from osprotocol._values.json import encode
-from osprotocol.server.console.language import readers_mark
+from osprotocol.server.console.language import current_decimal_mark
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.requests.documents import DocumentLink
 
@@ -39,7 +39,7 @@ _MAX_COMPARED_LINES = 1_000
 _FOLDED = re.compile(r'<details [^>]*data-folded="([0-9]+) ([a-z]+)"')
 """Matches a folded part in the rendered HTML, and captures its size and unit, as in ``data-folded="28 rows"``."""
 
-Line = tuple[str, str]
+DiffLine = tuple[str, str]
 """A line of a diff: its sign (``+``, ``-``, a space, or "" for a header) and its text."""
 
 
@@ -69,14 +69,14 @@ def amounts_in(value: Mapping[str, Any]) -> dict[str, str]:
     For ``{"amount": "1249.00", "currency": "EUR"}``, the amount maps to ``1,249.00 EUR``. The currency's key maps to
     "", which makes the template omit its row.
     """
-    mark = readers_mark()
+    mark = current_decimal_mark()
     texts = {key: facts.number_text(key, part, mark) for key, part in value.items() if isinstance(part, str)}
     return {key: text for key, text in texts.items() if text not in ("", value[key])} | facts.amounts_in(value, mark)
 
 
 def number_text(value: float) -> str:
     """Format a number with the reader's decimal mark."""
-    return facts.number_text("", value, readers_mark())
+    return facts.number_text("", value, current_decimal_mark())
 
 
 def is_flat(values: Any) -> bool:
@@ -131,7 +131,7 @@ def changed_fields(
     return changed, unchanged
 
 
-def changed_lines(before: Any, after: Any) -> list[tuple[bool, list[Line]]]:
+def changed_lines(before: Any, after: Any) -> list[tuple[bool, list[DiffLine]]]:
     """Return the line-by-line diff of two texts, as hunks of the form (is folded, lines).
 
     The list is empty if a value is not text, if both are single lines, or if either is too long to compare. The
@@ -142,7 +142,7 @@ def changed_lines(before: Any, after: Any) -> list[tuple[bool, list[Line]]]:
     old, new = before.split("\n"), after.split("\n")
     if max(len(old), len(new)) > _MAX_COMPARED_LINES:
         return []
-    hunks: list[tuple[bool, list[Line]]] = []
+    hunks: list[tuple[bool, list[DiffLine]]] = []
     for tag, old_start, old_end, new_start, new_end in difflib.SequenceMatcher(None, old, new).get_opcodes():
         if tag != "equal":
             hunks.append(
@@ -172,7 +172,7 @@ def changed_lines(before: Any, after: Any) -> list[tuple[bool, list[Line]]]:
     return hunks
 
 
-def diff_lines(text: str) -> list[Line]:
+def diff_lines(text: str) -> list[DiffLine]:
     """Return the lines of a text that is itself a unified diff, such as git writes; empty for any other text."""
     if "\n@@ -" not in f"\n{text}" or not ("\n+" in text or "\n-" in text):
         return []

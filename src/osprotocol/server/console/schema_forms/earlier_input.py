@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from osprotocol._definition.parameters import named_by_shape
+from osprotocol._definition.parameters import as_named_fields_by_shape
 from osprotocol._lifecycle.schedules import SCHEDULE_LABEL, TICK_LABEL
 from osprotocol._values.redaction import MASK
 from osprotocol.errors import InvalidOptionError
@@ -43,7 +43,7 @@ class EarlierRun:
         return has_hidden(self.input)
 
 
-async def earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
+async def read_earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
     """Read the input and labels to copy from a run.
 
     Raises:
@@ -61,7 +61,7 @@ async def earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: str) -
     events = await state.engine.read_events(run.id, run.chapter_event - 1, 1)
     if not events or not isinstance(events[0].data, dict) or events[0].large is not None:
         return EarlierRun(run, is_large=True, labels=labels)
-    return EarlierRun(run, _hide_redacted(named_by_shape(events[0].data.get("input"), schema)), labels=labels)
+    return EarlierRun(run, _hide_redacted(as_named_fields_by_shape(events[0].data.get("input"), schema)), labels=labels)
 
 
 def _hide_redacted(value: Any) -> Any:

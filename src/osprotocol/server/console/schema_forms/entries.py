@@ -14,9 +14,9 @@ from typing import Any
 
 from fastapi import Request
 
-from osprotocol._text.numbers import Mark
+from osprotocol._text.numbers import DecimalMark
 from osprotocol._values.json import encode
-from osprotocol.server.auth.csrf import FORM_FIELDS
+from osprotocol.server.auth.csrf import MAX_FORM_FIELDS
 from osprotocol.server.console.schema_forms.prefill import MAX_ROWS, MOMENT, NUMBER, has_hidden
 from osprotocol.server.console.schema_forms.shapes import ABSENT, Shape
 
@@ -31,7 +31,7 @@ _ESCAPES = str.maketrans({"~": "~0", "/": "~1", "#": "~2", "\r": "~3", "\n": "~4
 async def entries_in(request: Request) -> Entries:
     """Return the entries of a submitted form."""
     entries: Entries = {}
-    for name, text in (await request.form(max_fields=FORM_FIELDS)).multi_items():
+    for name, text in (await request.form(max_fields=MAX_FORM_FIELDS)).multi_items():
         # Anything else is an uploaded file.
         if isinstance(text, str):
             entries.setdefault(name, []).append(text)
@@ -52,12 +52,12 @@ def rows_of(entries: Entries, name: str) -> list[str]:
     return list(dict.fromkeys(rows))[:MAX_ROWS]
 
 
-def child(name: str, key: str | int) -> str:
+def child_name(name: str, key: str | int) -> str:
     """Return the name of a nested input."""
     return f"{name}/{str(key).translate(_ESCAPES)}"
 
 
-def inputs_for(shape: Shape, value: Any, name: str, mark: Mark) -> Entries:
+def inputs_for(shape: Shape, value: Any, name: str, mark: DecimalMark) -> Entries:
     """Return the entries that display a value in one field, excluding its nested fields.
 
     Args:

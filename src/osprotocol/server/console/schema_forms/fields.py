@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from osprotocol._foundation.invisible import mark_invisible
-from osprotocol._text.numbers import Mark
+from osprotocol._text.numbers import DecimalMark
 from osprotocol._values.attachments import describe_document
-from osprotocol.server.console.schema_forms.entries import ROOT, Entries, child, first_of, inputs_for, rows_of
-from osprotocol.server.console.schema_forms.prefill import HIDDEN, MAX_ROWS, fitted, within_limit
+from osprotocol.server.console.schema_forms.entries import ROOT, Entries, child_name, first_of, inputs_for, rows_of
+from osprotocol.server.console.schema_forms.prefill import HIDDEN, MAX_ROWS, fit_to_size_limit, fit_to_value
 from osprotocol.server.console.schema_forms.shapes import ABSENT, Shape, shape_of
 
 _OMITTED_WHEN_EMPTY = ("checkbox", "checkboxes", "rows", "group")
@@ -152,7 +152,7 @@ class Form:
         problems: Iterable[tuple[str, str]] = (),
         *,
         known: Any = ABSENT,
-        mark: Mark = None,
+        mark: DecimalMark = None,
         zones: Mapping[str, str] | None = None,
         prefix: str = "f",
         label: str = "Answer",
@@ -163,12 +163,12 @@ class Form:
         self._fields: list[Field] = []
         """All fields of the tree, with each parent before its children."""
         shape = schema if isinstance(schema, Shape) else shape_of(schema, label)
-        self.root = self._add(within_limit(shape, known), known, ROOT, "$")
+        self.root = self._add_field(fit_to_size_limit(shape, known), known, ROOT, "$")
         self.problems = [self._shown_problem(path, message) for path, message in problems]
         for invalid, message in self.problems:
             invalid.problem = f"{invalid.problem}; {message}" if invalid.problem else message
 
-    def _add(
+    def _add_field(
         self, shape: Shape, initial: Any, name: str, path: str, label_prefix: str = "", row_number: str = ""
     ) -> Field:
         """Build the field of a shape with its nested fields, and append them all to `_fields`.
@@ -184,7 +184,7 @@ class Form:
         is_default = initial is ABSENT
         initial = shape.default if is_default else initial
         initial = HIDDEN if shape.kind == "password" and initial == _SECRET_MASK else initial
-        shape, label = fitted(shape, initial), f"{shape.label}{row_number}"
+        shape, label = fit_to_value(shape, initial), f"{shape.label}{row_number}"
         initial_inputs = inputs_for(shape, initial, name, self.mark)
         # Show a named time zone, such as Europe/Berlin, instead of the bare offset in the value.
         if f"{name}#zone" in initial_inputs and isinstance(initial, str) and "/" in self._zones.get(initial, ""):
@@ -214,7 +214,7 @@ class Form:
         for key, child_shape in shape.fields.items():
             child_value = initial_object.get(shape.key_in(initial_object, key), ABSENT)
             new_field.fields.append(
-                self._add(child_shape, child_value, child(name, key), f"{path}.{key}", child_prefix)
+                self._add_field(child_shape, child_value, child_name(name, key), f"{path}.{key}", child_prefix)
             )
         if shape.item is not None:
             items = dict(enumerate(initial)) if isinstance(initial, list) else {}
@@ -223,7 +223,7 @@ class Form:
             for index, row_id in enumerate(rows_of(new_field.inputs, name)):
                 item, row_path = items.get(int(row_id), ABSENT), f"{path}[{index}]"
                 new_field.fields.append(
-                    self._add(shape.item, item, child(name, row_id), row_path, label_prefix, f" {index + 1}")
+                    self._add_field(shape.item, item, child_name(name, row_id), row_path, label_prefix, f" {index + 1}")
                 )
         return new_field
 
@@ -254,7 +254,9 @@ class Form:
         row = str(max(map(int, (*rows, *rows_of(list_field.initial_inputs, name))), default=-1) + 1)
         # Build the new row as a form of its own to get its defaults, then move its input names below the list's.
         new_row_entries = Form(list_field.shape.item, mark=self.mark).entries
-        renamed_entries = {child(name, row) + key.removeprefix(ROOT): texts for key, texts in new_row_entries.items()}
+        renamed_entries = {
+            child_name(name, row) + key.removeprefix(ROOT): texts for key, texts in new_row_entries.items()
+        }
         return {**self.entries, **renamed_entries, f"{name}#row": [*rows, row]}
 
     def _shown_problem(self, path: str, message: str) -> tuple[Field, str]:

@@ -4,7 +4,7 @@ A round trip through a browser can alter text, for example its line breaks or th
 would therefore make changes that the user did not intend. So only *touched* fields are parsed: those whose entries (the
 raw text of their inputs) differ from what a browser would submit for the initial entries.
 
-`read` is the entry point. `ABSENT` means that there is no value, so the key is omitted and its default applies.
+`parse_form` is the entry point. `ABSENT` means that there is no value, so the key is omitted and its default applies.
 `HIDDEN` stands for a secret whose value the form does not know.
 """
 
@@ -20,8 +20,8 @@ from typing import Any, NamedTuple
 from pydantic_core import SchemaError, SchemaValidator, ValidationError
 
 from osprotocol._lifecycle.schema import Strictness, problems_in
-from osprotocol._text.dates import iso_duration, read_date, read_moment, read_time
-from osprotocol._text.numbers import AmbiguousError, Mark, read_number
+from osprotocol._text.dates import iso_duration, parse_date, parse_datetime, parse_time
+from osprotocol._text.numbers import AmbiguousError, DecimalMark, parse_number
 from osprotocol._values.json import decode, encode
 from osprotocol._values.parsing import parse
 from osprotocol._values.schemas.reader import DECIMAL
@@ -34,15 +34,16 @@ from osprotocol.server.console.schema_forms.shapes import ABSENT, Shape
 _LINE_BREAK = re.compile(r"\r\n?")
 _ZERO_SECONDS = re.compile(r"(?:(?<=^\d\d:\d\d)|(?<=T\d\d:\d\d)):00(?:\.0+)?\Z|\.0+\Z")
 """Matches zero seconds or a zero fraction at the end of a time, which a browser's picker may add or drop."""
-_BOUNDS = {
+_CONSTRAINT_BY_BOUND = {
     "minimum": "ge",
     "exclusiveMinimum": "gt",
     "maximum": "le",
     "exclusiveMaximum": "lt",
     "multipleOf": "multiple_of",
 }
-"""The names that pydantic-core has for the bounds of JSON Schema. `_DIGITS` does the same for limits on digits."""
-_DIGITS = {"maxDigits": "max_digits", "decimalPlaces": "decimal_places"}
+"""The names that pydantic-core has for the bounds of JSON Schema. `_CONSTRAINT_BY_DIGIT_LIMIT` does the same for limits
+on digits."""
+_CONSTRAINT_BY_DIGIT_LIMIT = {"maxDigits": "max_digits", "decimalPlaces": "decimal_places"}
 _LOSSY_KINDS = ("json", "moment", "time", "kept")
 """The kinds whose JSON may lose part of the Python value, such as its class or the name of its time zone."""
 
@@ -60,7 +61,7 @@ class ParsedForm(NamedTuple):
     problems: tuple[tuple[str, str], ...]
 
 
-def read(form: Form, *, is_typed: bool = False) -> ParsedForm:
+def parse_form(form: Form, *, is_typed: bool = False) -> ParsedForm:
     """Return the value of a form, with all of its problems. The engine validates the value again.
 
     Args:
@@ -106,7 +107,7 @@ def _normalized(field: Field, texts: list[str]) -> list[str]:
 class _Parser:
     """Converts a tree of fields to a value, and collects the `problems` of all fields as (path, message)."""
 
-    def __init__(self, mark: Mark, is_typed: bool) -> None:
+    def __init__(self, mark: DecimalMark, is_typed: bool) -> None:
         self._mark, self._is_typed = mark, is_typed
         self.problems: list[tuple[str, str]] = []
 
@@ -126,7 +127,7 @@ class _Parser:
         if field.is_empty:
             return self._empty_value(field)
         if field.kind == "group":
-            return self._object(field)
+            return self._group_value(field)
         if field.kind == "rows":
             rows = [self._nested_value(row, "is empty; enter a value or remove it") for row in field.fields]
             # An invalid row becomes None, so that later rows keep their indexes in error paths.
@@ -148,7 +149,7 @@ class _Parser:
         is_inexact = self._is_typed and field.kind in _LOSSY_KINDS
         return is_inexact or any(self._omits_default(part) for part in field.fields if part.initial_value is not None)
 
-    def _object(self, field: Field) -> dict[str, Any]:
+    def _group_value(self, field: Field) -> dict[str, Any]:
         """Return a group's value. Keys keep their order, including those that have no field in the form."""
         is_prefilled = isinstance(field.initial_value, dict)
         initial = field.initial_value if is_prefilled else {}
@@ -184,7 +185,7 @@ class _Parser:
         return "" if shape.kind in ("text", "area") and had_value and not shape.required else ABSENT
 
 
-def _parse_leaf(field: Field, mark: Mark) -> Any:
+def _parse_leaf(field: Field, mark: DecimalMark) -> Any:
     """Parse a field that has no nested fields. `mark` is the reader's decimal mark.
 
     Raises:
@@ -197,16 +198,16 @@ def _parse_leaf(field: Field, mark: Mark) -> Any:
         case "text" | "area" | "password":
             return _LINE_BREAK.sub("\n", field.value)
         case "integer" | "number":
-            number = _number(read_number(text, mark, whole=shape.kind == "integer"))
+            number = _parse_number(parse_number(text, mark, whole=shape.kind == "integer"))
             return field.initial_value if number == field.initial_value else number  # 12 for 12.0 is not a change
         case "decimal":
-            return _decimal(field.value, shape, mark)
+            return _parse_decimal(field.value, shape, mark)
         case "date":
-            return read_date(text, mark)
+            return parse_date(text, mark)
         case "time":
-            return read_time(text)
+            return parse_time(text)
         case "moment":
-            return _moment(field, mark)
+            return _parse_moment(field, mark)
         case "checkbox":
             return text == "true"
         case "json":
@@ -234,7 +235,7 @@ def _selected_options(field: Field) -> Any:
     return [decode(value) for value in (*still_selected, *(value for value in chosen if value not in still_selected))]
 
 
-def _number(text: str) -> int | float:
+def _parse_number(text: str) -> int | float:
     """Convert normalized number text to an int if it has only digits, and otherwise to a finite float."""
     with suppress(ValueError):
         number = int(text) if text.removeprefix("-").isdigit() else float(text)
@@ -243,14 +244,14 @@ def _number(text: str) -> int | float:
     raise ValueError("has too many digits")
 
 
-def _decimal(raw_text: str, shape: Shape, mark: Mark) -> Any:
+def _parse_decimal(raw_text: str, shape: Shape, mark: DecimalMark) -> Any:
     """Parse a decimal field. A Decimal is returned as text, which keeps its digits.
 
     If the type is ``float | str`` (`Shape.takes_text`), guess which is meant: ``12.5`` becomes a number, while ``n/a``,
     ``007`` and ``12.50`` stay text, because a number would not preserve them.
     """
     try:
-        text = read_number(raw_text, mark)
+        text = parse_number(raw_text, mark)
     except ValueError as error:
         if shape.takes_text and not isinstance(error, AmbiguousError):
             return raw_text
@@ -258,7 +259,7 @@ def _decimal(raw_text: str, shape: Shape, mark: Mark) -> Any:
     if shape.takes_text and re.match(r"\s*(\+|0\d)", raw_text):
         return raw_text  # a code or a phone number
     _check_decimal(text, shape.limits)
-    return _number(text) if shape.takes_text and encode(_number(text)) == text else text
+    return _parse_number(text) if shape.takes_text and encode(_parse_number(text)) == text else text
 
 
 def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
@@ -266,11 +267,13 @@ def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
     digits = limits.get(DECIMAL)
     rules: Any = {
         constraint: Decimal(str(limits[name]).removesuffix(".0"))
-        for name, constraint in _BOUNDS.items()
+        for name, constraint in _CONSTRAINT_BY_BOUND.items()
         if name in limits
     }
     rules |= {
-        constraint: digits[name] for name, constraint in _DIGITS.items() if isinstance(digits, dict) and name in digits
+        constraint: digits[name]
+        for name, constraint in _CONSTRAINT_BY_DIGIT_LIMIT.items()
+        if isinstance(digits, dict) and name in digits
     }
     try:
         SchemaValidator({"type": "decimal", **rules}).validate_python(text)
@@ -280,7 +283,7 @@ def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
         raise ValueError("cannot be checked against the limits of this field") from None
 
 
-def _moment(field: Field, mark: Mark) -> str:
+def _parse_moment(field: Field, mark: DecimalMark) -> str:
     """Parse a date-time. If only the zone changed, keep the fraction of a second, which the picker does not show."""
     local, initial_match = (
         field.value,
@@ -291,4 +294,4 @@ def _moment(field: Field, mark: Mark) -> str:
     ):
         # Groups 1 to 3 are the date, the time and the fraction.
         local = f"{initial_match[1]}T{initial_match[2]}{initial_match[3] or ''}"
-    return read_moment(local, mark, field.zone)
+    return parse_datetime(local, mark, field.zone)

@@ -2,8 +2,8 @@
 
 ``shapes.py`` chooses controls from the schema alone, but the initial value may not fit them: it may have another type,
 contain a file, or be too large to submit. Such a field falls back to the kind ``json``, a text area for JSON, or to
-``kept``, which has no control and leaves the value unchanged. `Form` in ``fields.py`` calls `within_limit` once for the
-whole form, and then `fitted` for each field.
+``kept``, which has no control and leaves the value unchanged. `Form` in ``fields.py`` calls `fit_to_size_limit` once
+for the whole form, and then `fit_to_value` for each field.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def has_hidden(value: Any) -> bool:
     return any(leaf is HIDDEN for leaf in leaves_of(value))
 
 
-def fitted(shape: Shape, value: Any) -> Shape:
+def fit_to_value(shape: Shape, value: Any) -> Shape:
     """Return a shape whose control can display the value. Nested shapes are adapted by their own calls.
 
     - A file, or a JSON field with a file in it, becomes ``kept``.
@@ -116,7 +116,7 @@ def _as_leaf(shape: Shape, kind: str, hints: tuple[str, ...]) -> Shape:
     return replace(shape, kind=kind, hints=hints, options=(), fields={}, item=None)
 
 
-def within_limit(shape: Shape, value: Any, budget_bytes: int = _MAX_FORM_BYTES) -> Shape:
+def fit_to_size_limit(shape: Shape, value: Any, budget_bytes: int = _MAX_FORM_BYTES) -> Shape:
     """Return the shape without controls for its largest fields, if the form would be too large to submit."""
     if _encoded_size(value) <= budget_bytes:
         return shape
@@ -126,7 +126,7 @@ def within_limit(shape: Shape, value: Any, budget_bytes: int = _MAX_FORM_BYTES) 
     fields = dict(shape.fields)
     # The smallest fields use the budget first, so that as many as possible stay editable.
     for size, name in sorted((_encoded_size(part), name) for name, part in parts.items()):
-        fields[name] = within_limit(fields[name], parts[name], budget_bytes)
+        fields[name] = fit_to_size_limit(fields[name], parts[name], budget_bytes)
         budget_bytes = max(0, budget_bytes - size)
     return replace(shape, fields=fields)
 

@@ -36,7 +36,7 @@ _KINDS_BY_FORMAT = {
 _MAX_RADIOS = 5
 _YES_OR_NO = (("true", "Yes"), ("false", "No"))
 _ONE_LINE_KINDS = ("text", "email", "url", "date", "time", "decimal", "moment", "integer", "number")
-_BOUNDS = (
+_BOUND_HINTS = (
     ("minimum", "at least {}"),
     ("exclusiveMinimum", "more than {}"),
     ("maximum", "at most {}"),
@@ -165,11 +165,13 @@ def _choice_shape(resolved: Schema, shape: Shape) -> Shape | None:
     values = resolved.get("enum")
     options: list[tuple[Any, str]] = []
     if "const" in resolved:
-        options = [(resolved["const"], _label(resolved["const"]))]
+        options = [(resolved["const"], _option_label(resolved["const"]))]
     elif isinstance(values, list):
-        options = [(value, _label(value)) for value in values]
+        options = [(value, _option_label(value)) for value in values]
     elif len(variants) > 1 and all(isinstance(variant, Mapping) and "const" in variant for variant in variants):
-        options = [(variant["const"], str(variant.get("title") or _label(variant["const"]))) for variant in variants]
+        options = [
+            (variant["const"], str(variant.get("title") or _option_label(variant["const"]))) for variant in variants
+        ]
     if not options:
         return None
     is_fixed = len(options) == 1 and shape.required and not shape.nullable
@@ -177,7 +179,7 @@ def _choice_shape(resolved: Schema, shape: Shape) -> Shape | None:
     return replace(shape, kind=kind, options=tuple((encode(value), label) for value, label in options))
 
 
-def _label(value: Any) -> str:
+def _option_label(value: Any) -> str:
     if isinstance(value, str):
         return value or "(empty text)"
     if isinstance(value, bool):
@@ -284,10 +286,10 @@ def singular(name: str) -> str:
 
 def _number_hints(resolved: Schema, noun: str = "") -> tuple[str, ...]:
     """Return a number's constraints as one hint; none if any number is valid."""
-    bound_by_keyword = {key: _number_text(resolved[key]) for key, _ in _BOUNDS if resolved.get(key) is not None}
+    bound_by_keyword = {key: _number_text(resolved[key]) for key, _ in _BOUND_HINTS if resolved.get(key) is not None}
     if "minimum" in bound_by_keyword and "maximum" in bound_by_keyword:
         noun = f"{noun} from {bound_by_keyword.pop('minimum')} to {bound_by_keyword.pop('maximum')}".lstrip()
-    bounds = [template.format(bound_by_keyword[key]) for key, template in _BOUNDS if key in bound_by_keyword]
+    bounds = [template.format(bound_by_keyword[key]) for key, template in _BOUND_HINTS if key in bound_by_keyword]
     hint = ", ".join(part for part in (noun, " and ".join(bounds)) if part)
     return (humanized(hint),) if hint else ()
 
@@ -295,7 +297,7 @@ def _number_hints(resolved: Schema, noun: str = "") -> tuple[str, ...]:
 def _number_text(value: Any) -> str:
     if isinstance(value, float) and value.is_integer() and abs(value) < 1e15:
         value = int(value)
-    return unambiguous(f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _label(value))
+    return unambiguous(f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _option_label(value))
 
 
 def _size_hints(resolved: Schema, min_keyword: str, max_keyword: str, unit: str) -> tuple[str, ...]:

@@ -1,7 +1,7 @@
 """Starts a run from the submitted start form of a workflow.
 
-The route in ``pages/workflows.py`` calls `options_of` for the form's fixed fields, and then `start` with the fields
-that were generated from the workflow's input schema.
+The route in ``pages/workflows.py`` calls `parse_run_options` for the form's fixed fields, and then `start` with the
+fields that were generated from the workflow's input schema.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol._definition.parameters import named
+from osprotocol._definition.parameters import as_named_fields
 from osprotocol._foundation import limits
 from osprotocol._foundation.durations import read_duration
 from osprotocol._values.json import digest, encode
@@ -18,13 +18,13 @@ from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
 from osprotocol.server.console.schema_forms.fields import Form
-from osprotocol.server.console.schema_forms.parsing import ParsedForm, read
+from osprotocol.server.console.schema_forms.parsing import ParsedForm, parse_form
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.console.submitting import Submission
 from osprotocol.server.state import ScopedState
 from osprotocol.workflow import find_workflow
 
-ACTIONS = (
+TIMEOUT_ACTIONS = (
     ("fail", "the run fails"),
     ("cancel", "the run is cancelled"),
     ("continue", "the run continues, with a log entry"),
@@ -34,12 +34,13 @@ _FIELD_BY_OPTION = {"Timeout.ms": "timeout", "RunOptions.labels": "labels", "Run
 """The form field at which to show an `InvalidOptionError`, by the option that the error names."""
 
 
-def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[str, str]]]:
+def parse_run_options(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[str, str]]]:
     """Parse the run options. Return (options, []), or (None, problems) with each invalid field's name and message.
 
     Args:
         entries: the form's fields, each of which may be empty. ``labels`` has one ``name=value`` per line, ``timeout``
-            is a duration such as ``1h30m``, ``on_timeout`` is a value of `ACTIONS`, and ``key`` is the idempotency key.
+            is a duration such as ``1h30m``, ``on_timeout`` is a value of `TIMEOUT_ACTIONS`, and ``key`` is the
+            idempotency key.
     """
     problems: list[tuple[str, str]] = []
     labels: dict[str, str] = {}
@@ -56,7 +57,7 @@ def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tupl
         return None, problems
     try:
         if seconds is not None:
-            action: Any = entries["on_timeout"] if entries["on_timeout"] in dict(ACTIONS) else "fail"
+            action: Any = entries["on_timeout"] if entries["on_timeout"] in dict(TIMEOUT_ACTIONS) else "fail"
             timeout = Timeout(ms=round(min(seconds, limits.DURATION_MS) * 1_000), on_timeout=action)
         return RunOptions(timeout=timeout, labels=labels, idempotency_key=entries["key"] or None), []
     except InvalidOptionError as error:
@@ -85,8 +86,8 @@ async def start(state: ScopedState, name: str, form: Form | None, options: RunOp
 def _input_json(name: str, form: Form | None) -> bytes:
     """Return the input as JSON, validated and serialized by the workflow's parameter types."""
     workflow = find_workflow(name)
-    parsed = ParsedForm(ABSENT, ()) if form is None else read(form, is_typed=True)
-    fields = {} if form is None or parsed.value is ABSENT else named(parsed.value, form.schema)
+    parsed = ParsedForm(ABSENT, ()) if form is None else parse_form(form, is_typed=True)
+    fields = {} if form is None or parsed.value is ABSENT else as_named_fields(parsed.value, form.schema)
     # The schema check has cut its list of problems short. Let the parameter types raise instead, because they count all
     # problems.
     if is_shortened(parsed.problems):

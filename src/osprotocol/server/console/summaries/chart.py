@@ -20,7 +20,7 @@ _MIN_HEIGHT_PX = 2.0
 """The minimum height of a part, so that a single run is visible beside thousands."""
 _MARGIN = 0.12
 """The margin on each side of a column, as a share of its width."""
-_LABELS = 4
+_TIME_LABEL_COUNT = 4
 """The number of time labels below a chart."""
 _ROUND_TENTHS = (10, 15, 20, 25, 30, 40, 50, 60, 80, 100)
 """The leading digits that count as round on the scale, in tenths: 1, 1.5, 2 and so on."""
@@ -48,7 +48,7 @@ class Column:
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class ColumnSegment:
     """The segment of a column for one status, in pixels from the top."""
 
     status: str
@@ -65,7 +65,7 @@ class DrawnColumn:
     label: str
     left: float
     width: float
-    parts: tuple[Part, ...]
+    parts: tuple[ColumnSegment, ...]
 
     @property
     def bar(self) -> tuple[float, float]:
@@ -128,8 +128,8 @@ def chart(columns: Sequence[Column], height: int = 72, *, shows_medians: bool = 
     drawn = tuple(
         _lay_out_column(column, index * width, width, height, pixels_per_unit) for index, column in enumerate(columns)
     )
-    step = max(1, len(columns) // _LABELS)
-    labels = tuple((column.at, column.left) for column in drawn[: step * _LABELS : step])
+    step = max(1, len(columns) // _TIME_LABEL_COUNT)
+    labels = tuple((column.at, column.left) for column in drawn[: step * _TIME_LABEL_COUNT : step])
     is_long = bool(columns) and columns[-1].at - columns[0].at > _DAY_LABELS_AFTER
     scale_labels = [duration(value) if shows_medians else f"{value:,}" for value in (2 * middle, middle)]
     legend = _legend(columns, shows_medians=shows_medians)
@@ -161,11 +161,11 @@ def _legend(columns: Sequence[Column], *, shows_medians: bool) -> dict[str, str]
 
 
 def _lay_out_column(column: Column, left: float, width: float, height: int, pixels_per_unit: float) -> DrawnColumn:
-    top, parts = float(height), list[Part]()
+    top, parts = float(height), list[ColumnSegment]()
     for status, number in column.runs.items():
         if number:
             part_height = max(_MIN_HEIGHT_PX, number * pixels_per_unit)
             top -= part_height
-            parts.append(Part(status, top, part_height))
+            parts.append(ColumnSegment(status, top, part_height))
     label = ", ".join(f"{number:,} {status}" for status, number in column.runs.items() if number)
     return DrawnColumn(column.at, column.href, column.label or label or count(0, "run"), left, width, tuple(parts))

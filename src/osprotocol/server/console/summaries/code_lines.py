@@ -15,7 +15,7 @@ from osprotocol._foundation.packages import installed_root
 _FRAME = re.compile(r'  File "(?P<file>[^"]+)", line (?P<number>[0-9]+), in (?P<function>.+)')
 _GROUP_PREFIX = re.compile(r"(?: *\| )+")
 """The prefix of the lines of an exception group."""
-_OF_PYTHON = re.compile(r"[/\\]lib[/\\]python3[^/\\]*[/\\][^/\\]+|^<frozen [^>]+>")
+_STDLIB_PATH = re.compile(r"[/\\]lib[/\\]python3[^/\\]*[/\\][^/\\]+|^<frozen [^>]+>")
 """Matches the part of a path that names a module or package of the standard library, or a frozen module."""
 _WRAPPER_ERROR = re.compile(r"osprotocol\.errors\.(?:StepFailed|ChildFailed)Error\b")
 """Matches the errors by which osprotocol reports the failure of a step or child run to the workflow's code."""
@@ -52,7 +52,7 @@ class _Frame(NamedTuple):
     @property
     def package(self) -> str | None:
         """The location of the frame's installed or standard package; None for code that is not installed."""
-        stdlib_match = _OF_PYTHON.search(self.file)
+        stdlib_match = _STDLIB_PATH.search(self.file)
         return installed_root(self.file) or (stdlib_match[0] if stdlib_match else None)
 
 
@@ -62,7 +62,7 @@ def raised_at(traceback: str) -> CodeLine | None:
     User code is code that is not installed, or that is in the same package as the step's or workflow's function. If a
     step calls ``httpx.get`` and that raises, the result is the step's line with the call.
     """
-    chain = _chain(traceback)
+    chain = _parse_exception_chain(traceback)
     # Code that handles one step's failure may call another step. Skip the exceptions of the handled failure.
     indexes_after_wrappers = [
         next_index for next_index, (_, error) in enumerate(chain, 1) if _WRAPPER_ERROR.match(error)
@@ -80,7 +80,7 @@ def raised_at(traceback: str) -> CodeLine | None:
     return None
 
 
-def _chain(traceback: str) -> list[tuple[list[_Frame], str]]:
+def _parse_exception_chain(traceback: str) -> list[tuple[list[_Frame], str]]:
     """Return the frames and the error line of each chained exception, earliest first."""
     chain: list[tuple[list[_Frame], str]] = []
     frames: list[_Frame] = []

@@ -22,7 +22,7 @@ _WRAPPER_ERRORS = ("StepFailedError", "ChildFailedError")
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class FailureSummary:
     """The summary at the top of a failed run's page.
 
     Attributes:
@@ -48,7 +48,7 @@ def cause_of(run: RunSnapshot, timeline: Timeline) -> Bar | None:
     return timeline.find(position) if isinstance(position, str) else None
 
 
-def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any]) -> Failure | None:
+def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any]) -> FailureSummary | None:
     """Return why a run failed; None if it did not.
 
     Args:
@@ -64,7 +64,7 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
     inner_error = event_data.get("error") if bar is not None and bar.kind == "child" else event_data
     error = _error_in(inner_error, run.error) if run.error.type in _WRAPPER_ERRORS else run.error
     traceback = event_data.get("traceback") or run.error.traceback
-    return Failure(
+    return FailureSummary(
         error=error_line(error.type, without_run_suffix(error.message, run.id)),
         bar=bar,
         done=0 if timeline.skipped else sum(map(_is_kept_step, timeline.bars)),
@@ -85,7 +85,7 @@ def _error_in(data: Any, default: ErrorInfo) -> ErrorInfo:
     return default
 
 
-def ended_by(run: RunSnapshot, position: str | None) -> bool:
+def is_cause_of_failure(run: RunSnapshot, position: str | None) -> bool:
     """Return whether the failure at a position caused the run to fail, so that a retry repeats that operation."""
     if run.status is not RunStatus.FAILED or run.error is None:
         return False

@@ -14,7 +14,7 @@ from datetime import datetime
 from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol._text.status import (
     NEEDS_DEVELOPER,
-    awaited,
+    describe_wait,
     failed_try,
     is_pause,
     is_rolling_back,
@@ -93,7 +93,7 @@ def _pending(run: RunSnapshot, now: datetime) -> str:
         return f"Starts {_time_until(run.start_at, now)}"
     # "place" is the stored name of a wait for a slot under a concurrency limit.
     slot_wait = next((wait for wait in run.waiting_on if wait.kind == "place"), None)
-    awaited_text = "a worker" if slot_wait is None else awaited(slot_wait)
+    awaited_text = "a worker" if slot_wait is None else describe_wait(slot_wait)
     return f"Waiting for {awaited_text}, {rough(now - run.created_at)}"
 
 
@@ -130,12 +130,12 @@ def _waiting_sentences(run: RunSnapshot, requests: Sequence[Request], now: datet
     for wait in run.waiting_on:
         # A wait with a `run_id` belongs to a child run. Those are summed up in one sentence below.
         if wait.kind == "message" and wait.run_id is None:
-            sentences.append(f"Waiting for {awaited(wait)} with key {wait.key}, {rough(now - wait.since)}")
+            sentences.append(f"Waiting for {describe_wait(wait)} with key {wait.key}, {rough(now - wait.since)}")
             if wait.until is not None:
                 sentences.append(f"Expires {_time_until(wait.until, now)}. Without a message: an error in the run.")
     child_waits = [wait for wait in run.waiting_on if wait.run_id is not None and wait.kind not in ("paused", "place")]
     if len(requests) == 1:
-        sentences += [missing(requests[0], now), *expiry_sentences(requests[0], now)]
+        sentences += [request_wait_text(requests[0], now), *expiry_sentences(requests[0], now)]
     elif requests:
         oldest = min(request.opened_at for request in requests)
         sentences.append(f"Waiting for {count(len(requests), 'answer')}, the oldest for {rough(now - oldest)}")
@@ -153,13 +153,13 @@ def _limit_sentences(run: RunSnapshot, now: datetime) -> list[str]:
     """Return sentences about the concurrency or rate limits that the run's steps wait for."""
     sentences: list[str] = []
     for wait in limit_waits(run):
-        sentences.append(f"Waiting for {awaited(wait)}, {rough(now - wait.since)}")
+        sentences.append(f"Waiting for {describe_wait(wait)}, {rough(now - wait.since)}")
         if wait.until is not None:
             sentences.append(f"A step has paused this limit. The pause ends {_time_until(wait.until, now)}.")
     return sentences
 
 
-def missing(request: Request, now: datetime) -> str:
+def request_wait_text(request: Request, now: datetime) -> str:
     """Return what a request is waiting for: ``Waiting for 1 more approval, 3 h``."""
     if request.kind == "attention":
         return f"Stopped: {NEEDS_DEVELOPER}, {rough(now - request.opened_at)}"

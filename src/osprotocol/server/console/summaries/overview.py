@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from osprotocol._services.incidents.incident import Incident, Kind
+from osprotocol._services.incidents.incident import Incident, IncidentKind
 from osprotocol._text.format import count, duration, listed, rough
 from osprotocol.protocol._queues import QueueHealth
 
@@ -58,20 +58,20 @@ class Overview:
         """The incidents, except those that only say that runs are waiting behind a limit that works as intended."""
         return [incident for incident in self.incidents if incident.kind != "limited" or incident.severity != "info"]
 
-    def of_kind(self, kind: Kind) -> list[Incident]:
+    def of_kind(self, kind: IncidentKind) -> list[Incident]:
         """Return the problems of one kind."""
         return [incident for incident in self.problems if incident.kind == kind]
 
 
 def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     """Return the sentences that summarize the overview, most urgent first."""
-    kinds: list[Kind] = [incident.kind for incident in overview.problems if _is_notable(incident)]
+    kinds: list[IncidentKind] = [incident.kind for incident in overview.problems if _is_notable(incident)]
     # Mention the failures of the whole period even without a current incident, because they can still be retried.
     kinds.append("failed")
     lines = (
         [] if overview.workers else ["No worker is running, so no run continues. Start one with 'osp worker TARGET'."]
     )
-    lines += [line for kind in dict.fromkeys(kinds) for line in _sentences_on(kind, overview)]
+    lines += [line for kind in dict.fromkeys(kinds) for line in _incident_sentences(kind, overview)]
     lines += _request_sentences(overview, now)
     if not lines:
         lines.append("Nothing needs you.")
@@ -96,7 +96,7 @@ def _is_notable(incident: Incident) -> bool:
     return incident.severity != "info" or incident.kind not in ("refused", "skipped", "unanswerable", "webhook")
 
 
-def _sentences_on(kind: Kind, overview: Overview) -> Iterable[str]:
+def _incident_sentences(kind: IncidentKind, overview: Overview) -> Iterable[str]:
     """Yield at most one sentence that sums up the incidents of one kind."""
     incidents = list(filter(_is_notable, overview.of_kind(kind)))
     runs, lanes = (

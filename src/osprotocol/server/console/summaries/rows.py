@@ -16,7 +16,7 @@ from osprotocol._lifecycle.schedules import TICK_LABEL
 from osprotocol._text.format import count
 from osprotocol._text.status import (
     NEEDS_DEVELOPER,
-    awaited,
+    describe_wait,
     error_line,
     error_text,
     is_pause,
@@ -25,7 +25,7 @@ from osprotocol._text.status import (
     with_reason,
 )
 from osprotocol._values.redaction import MASK
-from osprotocol.errors._wording import cause_in
+from osprotocol.errors._wording import strip_step_prefix
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
@@ -89,7 +89,7 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
     if run.damaged:
         return RowDetail(f"Damaged: {run.damaged}", is_bad=True)
     if run.status is RunStatus.FAILED:
-        return RowDetail(cause_in(error_text(run)))
+        return RowDetail(strip_step_prefix(error_text(run)))
     # The run has not failed, so this error was raised by its cleanup.
     if run.error is not None:
         return RowDetail(run.error.message, is_bad=True)
@@ -108,7 +108,9 @@ def _detail_of_unfinished(run: RunSnapshot) -> RowDetail:
     if run.status is RunStatus.PENDING and run.start_at is not None:
         return RowDetail("starts", since=run.start_at)
     if run.retrying is not None:
-        return RowDetail(cause_in(error_line(run.retrying.error.type, run.retrying.error.message)), is_bad=True)
+        return RowDetail(
+            strip_step_prefix(error_line(run.retrying.error.type, run.retrying.error.message)), is_bad=True
+        )
     return _detail_of_waits(run) if run.waiting_on else RowDetail()
 
 
@@ -130,4 +132,4 @@ def _wait_text(wait: Waiting) -> str:
         case "paused":
             return with_reason("paused" if wait.settled else "pausing", wait.prompt)
         case _:
-            return awaited(wait)
+            return describe_wait(wait)

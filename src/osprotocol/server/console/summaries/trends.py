@@ -18,13 +18,13 @@ from osprotocol.server.console.summaries.chart import Chart, Column, chart
 T = TypeVar("T")
 _Median = Callable[[Iterable[T]], int | None]
 
-_DAY = range(23, -1, -1)
-"""The hours of the last day, oldest first. `_DAY_BEFORE` has the 24 hours before those."""
-_DAY_BEFORE = range(47, 23, -1)
+_LAST_DAY_HOURS = range(23, -1, -1)
+"""The hours of the last day, oldest first. `_DAY_BEFORE_HOURS` has the 24 hours before those."""
+_DAY_BEFORE_HOURS = range(47, 23, -1)
 _NOISE_MS = 20
-_NOTABLE = 1.5
+_SLOWDOWN_FACTOR = 1.5
 """A median counts as slower only if it has grown by at least this factor, and by at least `_NOISE_MS`."""
-_SPARK_PX = 20
+_SPARKLINE_HEIGHT_PX = 20
 
 
 class Timing(NamedTuple):
@@ -48,7 +48,7 @@ class Timing(NamedTuple):
     def lost_ms(self) -> int:
         """How much slower the last hour or day, whichever is worse, is than the day before; 0 for a small change."""
         worst = max(self.day or 0, self.hour or 0)
-        is_slower = self.before is not None and worst >= max(self.before * _NOTABLE, self.before + _NOISE_MS)
+        is_slower = self.before is not None and worst >= max(self.before * _SLOWDOWN_FACTOR, self.before + _NOISE_MS)
         return worst - (self.before or 0) if is_slower else 0
 
 
@@ -87,24 +87,32 @@ def trends_of(history: DurationHistory, now: datetime, url_for: Callable[[str, d
             column(hours_ago, "completed", 0 if ms is None else ms or 1, duration(ms))
             for hours_ago, ms in medians.items()
         ]
-        return Timing(name, median(*_DAY_BEFORE), median(*_DAY), medians[0], chart(columns, height, shows_medians=True))
+        return Timing(
+            name,
+            median(*_DAY_BEFORE_HOURS),
+            median(*_LAST_DAY_HOURS),
+            medians[0],
+            chart(columns, height, shows_medians=True),
+        )
 
     runs_by_hour = {
-        hours_ago: [run for run in history.runs if run.hours_ago == hours_ago] for hours_ago in (*_DAY_BEFORE, *_DAY)
+        hours_ago: [run for run in history.runs if run.hours_ago == hours_ago]
+        for hours_ago in (*_DAY_BEFORE_HOURS, *_LAST_DAY_HOURS)
     }
     outcomes = []
     for status in OUTCOMES:
         day_counts, day_before_counts = (
-            [weighted_count(runs_by_hour[hours_ago], status) for hours_ago in period] for period in (_DAY, _DAY_BEFORE)
+            [weighted_count(runs_by_hour[hours_ago], status) for hours_ago in period]
+            for period in (_LAST_DAY_HOURS, _DAY_BEFORE_HOURS)
         )
-        columns = [column(hours_ago, status, runs) for hours_ago, runs in zip(_DAY, day_counts, strict=True)]
+        columns = [column(hours_ago, status, runs) for hours_ago, runs in zip(_LAST_DAY_HOURS, day_counts, strict=True)]
         outcomes.append((status, sum(day_counts), sum(day_before_counts), chart(columns)))
     completed_by_hour = {
         hours_ago: [run for run in runs if run.status == "completed"] for hours_ago, runs in runs_by_hour.items()
     }
     steps = [
-        timing(name, samples_by_hour, median_ms, list(runs_by_hour), _SPARK_PX)
+        timing(name, samples_by_hour, median_ms, list(runs_by_hour), _SPARKLINE_HEIGHT_PX)
         for name, samples_by_hour in history.steps.items()
     ]
     steps.sort(key=lambda step: (-step.lost_ms, -(step.day or 0)))
-    return Trends(outcomes, timing("", completed_by_hour, weighted_median_ms, _DAY, 72), steps)
+    return Trends(outcomes, timing("", completed_by_hour, weighted_median_ms, _LAST_DAY_HOURS, 72), steps)

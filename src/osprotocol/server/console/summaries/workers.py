@@ -92,11 +92,12 @@ def worker_rows(workers: Sequence[tuple[WorkerInfo, WorkerDetails]]) -> list[Wor
             for name, definition in details.definition_by_workflow.items():
                 newest_version_by_workflow.setdefault(name, definition.source_version)
     return [
-        WorkerRow(info, details, _differing(info, details, newest_version_by_workflow)) for info, details in workers
+        WorkerRow(info, details, _workflows_with_other_code(info, details, newest_version_by_workflow))
+        for info, details in workers
     ]
 
 
-def _differing(
+def _workflows_with_other_code(
     info: WorkerInfo, details: WorkerDetails, newest_version_by_workflow: Mapping[str, str]
 ) -> tuple[str, ...]:
     if info.status != "alive":

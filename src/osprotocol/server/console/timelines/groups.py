@@ -20,9 +20,9 @@ from osprotocol.server.console.timelines.timeline import Bar
 
 MAX_UNGROUPED = 5
 """Up to this many operations with the same name get a row each; more form a group."""
-MEMBERS = 20
+DEFAULT_GROUP_ROWS = 20
 """The default number of rows in a group."""
-ENTRIES = 100
+DEFAULT_ENTRIES = 100
 """The default number of rows and groups in a timeline."""
 MAX_ROWS = 5_000
 """The most rows of a timeline or of a group, however many the user requests."""
@@ -74,7 +74,7 @@ class Group:
         if all(bar.caption for bar in self.shown):
             return [bar.caption for bar in self.shown]
         number_by_bar = {bar: number for number, bar in enumerate(self.bars, 1)}
-        item_by_bar = _items(self.bars)
+        item_by_bar = _item_captions(self.bars)
         return [bar.caption or item_by_bar.get(bar) or f"call {number_by_bar[bar]:,}" for bar in self.shown]
 
     @property
@@ -113,9 +113,9 @@ def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], 
         for members in bars_by_name.values():
             all_entries += members if len(members) <= MAX_UNGROUPED else [_group(members, view)]
         all_entries.sort(key=_started_at)
-    default_limit = MAX_ROWS if view.only == "all" else ENTRIES
+    default_limit = MAX_ROWS if view.only == "all" else DEFAULT_ENTRIES
     # While a group is expanded, `view.rows` applies to that group instead of the timeline.
-    return _newest(all_entries, min(max(default_limit, 0 if view.group else view.rows), MAX_ROWS), view)
+    return _keep_newest(all_entries, min(max(default_limit, 0 if view.group else view.rows), MAX_ROWS), view)
 
 
 def _branch_key(position: str | None) -> str:
@@ -127,7 +127,7 @@ def _branch_key(position: str | None) -> str:
     return "" if position is None or "." not in position else ".".join(position.split(".")[:-1:2])
 
 
-def _items(bars: Sequence[Bar]) -> dict[Bar, str]:
+def _item_captions(bars: Sequence[Bar]) -> dict[Bar, str]:
     """Return a caption such as ``item [3]`` for each bar, if the bars are in different branches of one fan-out.
 
     Return nothing if the branch numbers do not identify items, as when they vary at two levels of nested maps.
@@ -150,22 +150,22 @@ def _started_at(entry: Bar | Group) -> datetime:
 
 def _group(bars: list[Bar], view: ViewOptions) -> Group:
     """Collapse bars into a group. It is expanded if the user requested that, or if the selected bar would be hidden."""
-    urgent, others = _by_urgency(bars)
-    shown, selected = urgent[:MEMBERS], view.selected
+    urgent, others = _split_by_urgency(bars)
+    shown, selected = urgent[:DEFAULT_GROUP_ROWS], view.selected
     # Child runs with titles get a few rows even when collapsed, because titles say more than the workflow's name.
     if any(bar.run and bar.title for bar in bars):
         shown += others[:MAX_UNGROUPED]
     is_selection_hidden = selected is not None and selected not in shown and selected in bars
     is_open = is_selection_hidden or view.group == bars[0].key
     if is_open:
-        limit = min(max(len(shown) + MEMBERS, view.rows if view.group == bars[0].key else 0), MAX_ROWS)
+        limit = min(max(len(shown) + DEFAULT_GROUP_ROWS, view.rows if view.group == bars[0].key else 0), MAX_ROWS)
         shown = [*urgent, *others][:limit]
         shown += [selected] if selected is not None and is_selection_hidden and selected not in shown else []
     counts = Counter(bar.state for bar in bars if not bar.is_superseded)
     return Group(bars, shown, counts, is_open)
 
 
-def _by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
+def _split_by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
     """Split the members into urgent ones and others. Among the others, running and then pending runs come first."""
     urgent = [bar for bar in bars if bar.state in _URGENT]
     urgent.sort(key=lambda bar: bar.is_superseded)
@@ -174,14 +174,14 @@ def _by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
     return urgent, others
 
 
-def _newest(all_entries: list[Bar | Group], limit: int, view: ViewOptions) -> tuple[list[Bar | Group], int]:
+def _keep_newest(all_entries: list[Bar | Group], limit: int, view: ViewOptions) -> tuple[list[Bar | Group], int]:
     """Return the last `limit` entries, preceded by earlier ones that must stay visible, and the number omitted.
 
-    Those are the selected bar, expanded groups, and the last `MEMBERS` urgent entries.
+    Those are the selected bar, expanded groups, and the last `DEFAULT_GROUP_ROWS` urgent entries.
     """
     earlier = all_entries[:-limit]
     # A group holds lists and cannot be hashed, so the set holds identities.
-    urgent_ids = {id(entry) for entry in [entry for entry in earlier if _is_urgent(entry)][-MEMBERS:]}
+    urgent_ids = {id(entry) for entry in [entry for entry in earlier if _is_urgent(entry)][-DEFAULT_GROUP_ROWS:]}
     kept_earlier = [entry for entry in earlier if id(entry) in urgent_ids or entry is view.selected or _is_open(entry)]
     return [*kept_earlier, *all_entries[-limit:]], len(earlier) - len(kept_earlier)
 

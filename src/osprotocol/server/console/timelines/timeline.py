@@ -1,8 +1,8 @@
 """Builds the history that the console shows for a run from the run's events, without any I/O.
 
 `Timeline` turns each operation and each request to a person into a `Bar`, and records attempts, pauses and statuses as
-`Span` objects. `cache.py` and `recent.py` feed it events, and `waterfall.py` lays out the result as a chart. `clocks`
-sums up where the run's time went.
+`Span` objects. `cache.py` and `recent.py` feed it events, and `waterfall.py` lays out the result as a chart.
+`time_breakdown` sums up where the run's time went.
 
 A retry lists positions in its event. A *forgotten* operation executes again, so its bar is *superseded* and the
 repetition gets a new bar. An *offered* result may be reused, and then keeps its bar. In this file, an *attempt* is
@@ -31,16 +31,16 @@ from osprotocol.protocol.snapshot import ExecutionProgress
 
 _START_EVENTS = frozenset(("step.started", "step.retrying", "sleep.started", "child.started"))
 _END_EVENTS = frozenset(("step.completed", "step.failed", "sleep.completed", "child.completed"))
-_WAIT_ENDS = frozenset((STEP_WOKEN, STEP_QUEUED, "step.retrying", "step.completed", "step.failed"))
+_LIMIT_WAIT_END_EVENTS = frozenset((STEP_WOKEN, STEP_QUEUED, "step.retrying", "step.completed", "step.failed"))
 """The event types that end a step's wait for a concurrency or rate limit."""
-_FINAL = frozenset(("completed", "failed", "cancelled"))
-_UNFINISHED = ("in-progress", "awaiting", "pending")
-_STATE_BY_OUTCOME = {
+_FINAL_STATUSES = frozenset(("completed", "failed", "cancelled"))
+_UNFINISHED_STATUSES = ("in-progress", "awaiting", "pending")
+_ACTIVITY_BY_OUTCOME = {
     **dict.fromkeys(("completed", "approved", "answered"), "completed"),
     **dict.fromkeys(("failed", "rejected", "expired", "skipped"), "failed"),
 }
 """Maps `Bar.outcome` to the `Bar.activity` of an ended bar. Any other outcome counts as cancelled."""
-_CAPTION_CHARACTERS = 60
+_MAX_CAPTION_CHARACTERS = 60
 
 
 class FailedTry(NamedTuple):
@@ -140,7 +140,7 @@ class Bar:
         if self.run is not None:
             return self.run.activity
         if self.ended_at is not None:
-            return _STATE_BY_OUTCOME.get(self.outcome, "cancelled")
+            return _ACTIVITY_BY_OUTCOME.get(self.outcome, "cancelled")
         if self.kind == "child":
             return UNFINISHED
         if self.is_queued:
@@ -166,7 +166,7 @@ class Bar:
         text = ", ".join(
             str(value) for value in values if isinstance(value, str | int | float) and not isinstance(value, bool)
         )
-        return text if len(text) <= _CAPTION_CHARACTERS else f"{text[: _CAPTION_CHARACTERS - 1]}…"
+        return text if len(text) <= _MAX_CAPTION_CHARACTERS else f"{text[: _MAX_CAPTION_CHARACTERS - 1]}…"
 
     def last_failures(self, limit: int, final_error: dict[str, Any] | None) -> list[FailedTry]:
         """Return the last failed tries for display, with repeated error texts shortened.
@@ -261,8 +261,8 @@ class Timeline:
         for event in events:
             if event.number > self.event:
                 self._apply(event)
-                self._follow_limits(event)
-                self._follow_undos(event)
+                self._apply_limit_waits(event)
+                self._apply_undos(event)
                 self.saves_checkpoints |= announces_checkpoints(event.type, event.name)
                 self.event = event.number
                 self._rows = None
@@ -362,11 +362,11 @@ class Timeline:
             ):
                 self._apply_operation(event, event.key, data)
 
-    def _follow_limits(self, event: Event | EventHead) -> None:
+    def _apply_limit_waits(self, event: Event | EventHead) -> None:
         """Begin or end a step's wait for its limit. A step that waits has a bar before its first try."""
         key = event.key or ""
         bar = self._current_bars.get(key)
-        if bar is not None and bar.limit_waits and event.type in _WAIT_ENDS:
+        if bar is not None and bar.limit_waits and event.type in _LIMIT_WAIT_END_EVENTS:
             _end_limit_wait(bar, event.at)
         if event.type == STEP_QUEUED:
             data = event.data if isinstance(event.data, dict) else {}
@@ -375,7 +375,7 @@ class Timeline:
             bar.ended_at, bar.outcome, bar.last_try_at = None, "", None
             bar.limit_waits += (Span(str(data.get("limit", "")), event.at, None, data.get("reason")),)
 
-    def _follow_undos(self, event: Event | EventHead) -> None:
+    def _apply_undos(self, event: Event | EventHead) -> None:
         """Add a bar for each skipped undo, and mark the bars of a block that has rolled back."""
         position = event.key or ""
         data = event.data if isinstance(event.data, dict) else {}
@@ -390,7 +390,7 @@ class Timeline:
             for bar in self._bars_by_block.pop(group_of(position), ()):
                 bar.is_rolled_back = not bar.is_undo
 
-    def _note_in_blocks(self, bar: Bar, position: str) -> None:
+    def _add_to_saga_blocks(self, bar: Bar, position: str) -> None:
         """Mark a new bar as an undo if a rollback is under way, and add it to each saga block that contains it."""
         bar.is_undo = self._undos.is_undo(position)
         for group in groups_around(position) if self._bars_by_block else ():
@@ -424,7 +424,7 @@ class Timeline:
         if self.statuses:
             self.statuses[-1].ended_at = at
         self.statuses.append(Span(status, at))
-        if status not in _FINAL:
+        if status not in _FINAL_STATUSES:
             return
         self.ended_at = self.statuses[-1].ended_at = at
         for span in (*self.attempts[-1:], *self.pauses[-1:]):
@@ -466,7 +466,7 @@ class Timeline:
         """
         bar = Bar(key, kind, name, position, started_at, self.attempt, is_inherited=not self.attempts)
         self.bars.append(bar)
-        self._note_in_blocks(bar, position or "")
+        self._add_to_saga_blocks(bar, position or "")
         self._current_bars[current_key] = bar
         return bar
 
@@ -546,7 +546,7 @@ def _error_text(error: dict[str, Any]) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Clocks:
+class TimeBreakdown:
     """A breakdown of a run's elapsed time.
 
     Attributes:
@@ -566,10 +566,13 @@ class Clocks:
     total: timedelta
 
 
-def clocks(timeline: Timeline, now: datetime) -> Clocks:
+def time_breakdown(timeline: Timeline, now: datetime) -> TimeBreakdown:
     """Return the breakdown of the run's elapsed time."""
     zero = timedelta(0)
-    time_by_status, paused_by_status = dict.fromkeys(_UNFINISHED, zero), dict.fromkeys(_UNFINISHED, zero)
+    time_by_status, paused_by_status = (
+        dict.fromkeys(_UNFINISHED_STATUSES, zero),
+        dict.fromkeys(_UNFINISHED_STATUSES, zero),
+    )
     for span in timeline.statuses:
         if span.name in time_by_status:
             time_by_status[span.name] += span.length(now)
@@ -585,7 +588,7 @@ def clocks(timeline: Timeline, now: datetime) -> Clocks:
     delays = sum(
         (max(zero, next_start - end) for end, next_start in zip(attempt_ends, next_starts, strict=False) if end), zero
     )
-    return Clocks(
+    return TimeBreakdown(
         active=max(zero, time_by_status["in-progress"] - delays),
         waiting=time_by_status["awaiting"] - paused_by_status["awaiting"],
         paused=paused_by_status["awaiting"] + paused_by_status["pending"],

@@ -29,9 +29,9 @@ _MIN_WIDTH = 0.35
 _MIN_UNFOLDED = timedelta(seconds=1)
 """Folding is the default if it leaves at least this much time, or `_MIN_UNFOLDED_SHARE` of the displayed time."""
 _MIN_UNFOLDED_SHARE = 0.05
-_TICK_WIDTH = 15.0
+_MIN_TICK_DISTANCE = 15.0
 """The minimum distance between two labels on the time axis."""
-_GAP = 0.25
+_MERGE_GAP = 0.25
 """Members of a group that are closer together than this, in percent, are drawn as one piece."""
 _MAX_PAUSES = 20
 _MAX_FAILURE_TICKS = 400
@@ -130,22 +130,22 @@ class Scale:
         folds_s = [((started - start).total_seconds(), (ended - start).total_seconds()) for started, ended in folds]
         unfolded_s = max(total_s - sum(ended - started for started, ended in folds_s), 0.001)
         percent_per_s = (100.0 - _FOLD_WIDTH * len(folds_s)) / unfolded_s
-        self.gap = timedelta(seconds=_GAP / percent_per_s)
-        """The duration that is drawn `_GAP` wide outside the folds."""
-        self._marks = [(0.0, 0.0)]
+        self.gap = timedelta(seconds=_MERGE_GAP / percent_per_s)
+        """The duration that is drawn `_MERGE_GAP` wide outside the folds."""
+        self._breakpoints = [(0.0, 0.0)]
         """The pairs of seconds since the start and percent between which `at` interpolates linearly."""
         for started, ended in folds_s:
-            second, percent = self._marks[-1]
+            second, percent = self._breakpoints[-1]
             percent += (started - second) * percent_per_s
-            self._marks += [(started, percent), (ended, percent + _FOLD_WIDTH)]
-        self._marks.append((total_s, 100.0))
+            self._breakpoints += [(started, percent), (ended, percent + _FOLD_WIDTH)]
+        self._breakpoints.append((total_s, 100.0))
 
     def at(self, moment: datetime) -> float:
         """Return the position of an instant, clamped to the edges."""
         second = (moment - self._start).total_seconds()
         if second <= 0:
             return 0.0
-        for (before, left), (after, right) in pairwise(self._marks):
+        for (before, left), (after, right) in pairwise(self._breakpoints):
             if second < after:
                 return round(left + (right - left) * (second - before) / (after - before), 3)
         return 100.0
@@ -168,7 +168,7 @@ def _busy_intervals(bar: Bar, ended_at: datetime) -> list[tuple[datetime, dateti
     return [last_try, *((failed.at, failed.at) for failed in bar.failures)]
 
 
-def idle_stretches(timeline: Timeline, start: datetime, end: datetime) -> list[tuple[datetime, datetime]]:
+def foldable_intervals(timeline: Timeline, start: datetime, end: datetime) -> list[tuple[datetime, datetime]]:
     """Return the intervals to fold, in time order: the longest in which no step ran and nothing began or ended.
 
     An interval must take more than 15% of the time from `start` to `end`, and more than two seconds. The result is
@@ -213,7 +213,7 @@ def waterfall(
     if hidden or (timeline.skipped and shown):
         first = shown[0]
         start = min(first.bars[0].started_at if isinstance(first, Group) else first.started_at, until)
-    idle_intervals = idle_stretches(timeline, start, until)
+    idle_intervals = foldable_intervals(timeline, start, until)
     if folded is None:
         unfolded_time = until - start - sum((ended - started for started, ended in idle_intervals), timedelta(0))
         folded = unfolded_time >= min(_MIN_UNFOLDED, (until - start) * _MIN_UNFOLDED_SHARE)
@@ -339,7 +339,7 @@ def _ticks(
         left, is_last = scale.at(moment), moment == end
         # Skip a label that is too close to the previous one. The last label is always shown, and replaces its neighbor
         # unless that is the first.
-        if ticks and left - ticks[-1].left < _TICK_WIDTH:
+        if ticks and left - ticks[-1].left < _MIN_TICK_DISTANCE:
             if not is_last:
                 continue
             if len(ticks) > 1:

@@ -1,7 +1,8 @@
 """Finds the runs that are executing a step but have recorded nothing for a while, to detect hung steps.
 
-Such a run is *silent*. This module also estimates how long its step usually takes, from recent runs. `survey.py` calls
-`read_silences`, and `rules.py` compares the two durations to decide whether to report the run.
+Such a run is *silent*. This module also estimates how long its step usually takes, from recent runs.
+`health_snapshot.py` calls `read_silent_runs`, and `rules.py` compares the two durations to decide whether to report the
+run.
 """
 
 from __future__ import annotations
@@ -21,19 +22,19 @@ from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING
 
 SILENT_US: Final = 60 * US_PER_S
 """How long a run must have recorded nothing to count as silent."""
-_TIMEOUTS: Final = frozenset(("timeoutMs", "idleTimeoutMs"))
+_TIMEOUT_KEYS: Final = frozenset(("timeoutMs", "idleTimeoutMs"))
 """The keys that a step's entry in a `STEPS_RUNNING` event has if the step has a timeout."""
-_EVENTS: Final = 100
+_MAX_SEARCHED_EVENTS: Final = 100
 """How many of a run's newest events are searched for its running steps."""
 _SAMPLED_RUNS: Final = 20
-_USUAL_SHARE: Final = 0.999
+_USUAL_PERCENTILE: Final = 0.999
 """The percentile of run durations that counts as usual.
 
 It is below 1 because the counters are never reset, and a rare slow run must not hide every later hang.
 """
 
 
-class Silence(NamedTuple):
+class SilentRun(NamedTuple):
     """A run that is executing a step, and has stored neither an event nor a checkpoint for a while.
 
     Attributes:
@@ -53,15 +54,15 @@ class Silence(NamedTuple):
     saga: str | None = None
 
 
-def read_silences(reader: Reader, now: int, worker_ids: Collection[str]) -> list[Silence]:
+def read_silent_runs(reader: Reader, now: int, worker_ids: Collection[str]) -> list[SilentRun]:
     """Return the silent runs that the workers with these ids hold. A run without a running step is left out."""
     rows = reader.rows_for_display("silent_runs", (now - SILENT_US,))
-    reader.prefetch("last_events", ((key, _EVENTS) for key, *_ in rows))
+    reader.prefetch("last_events", ((key, _MAX_SEARCHED_EVENTS) for key, *_ in rows))
     # Pair each run with whether each of its running steps has a timeout. The step and its usual duration are filled in
     # below. An abandoned step's thread still holds the run's slot under a limit, and no timeout will end it.
     silent = [
         (
-            Silence(run_id, workflow, "", max(recorded_at, saved_at), None, saga=saga),
+            SilentRun(run_id, workflow, "", max(recorded_at, saved_at), None, saga=saga),
             {abandoned_step: False} if abandoned_step else _running_steps(reader, key),
         )
         for key, run_id, workflow, worker, abandoned_step, saga, recorded_at, saved_at in rows
@@ -92,11 +93,11 @@ def _running_steps(reader: Reader, run_key: int) -> dict[str, bool]:
     """Return the names of a run's running steps, each with whether the step has a timeout.
 
     The events are read newest first, so a step's end is seen before the `STEPS_RUNNING` event that lists the step. The
-    search stops at an event after which no earlier step can be running. If `_EVENTS` events are not enough to know, the
-    result is one step named "".
+    search stops at an event after which no earlier step can be running. If `_MAX_SEARCHED_EVENTS` events are not enough
+    to know, the result is one step named "".
     """
     events, ended_positions, has_timeout_by_step = (
-        reader.rows_for_display("last_events", (run_key, _EVENTS)),
+        reader.rows_for_display("last_events", (run_key, _MAX_SEARCHED_EVENTS)),
         set[str](),
         dict[str, bool](),
     )
@@ -106,12 +107,12 @@ def _running_steps(reader: Reader, run_key: int) -> dict[str, bool]:
         if event_type == STEPS_RUNNING:
             steps = decode_or(value, dict, {}).get("steps", ())
             has_timeout_by_step |= {
-                step["name"]: not _TIMEOUTS.isdisjoint(step) for step in steps if step["key"] not in ended_positions
+                step["name"]: not _TIMEOUT_KEYS.isdisjoint(step) for step in steps if step["key"] not in ended_positions
             }
         # A step records its spending while it still runs. Any other event at its position means that it has ended.
         elif event_type != "step.spent":
             ended_positions.add(position)
-    return has_timeout_by_step if has_timeout_by_step or len(events) < _EVENTS else {"": False}
+    return has_timeout_by_step if has_timeout_by_step or len(events) < _MAX_SEARCHED_EVENTS else {"": False}
 
 
 def _longest_steps(reader: Reader, workflow: str) -> dict[str, int]:
@@ -136,7 +137,7 @@ def _longest_steps(reader: Reader, workflow: str) -> dict[str, int]:
 def _usual_run_us(reader: Reader, workflow: str) -> int | None:
     """Return how long a workflow's slowest normal runs take; None if no run has completed.
 
-    This is the mean duration in the histogram bucket that contains the `_USUAL_SHARE` percentile. The histogram's
+    This is the mean duration in the histogram bucket that contains the `_USUAL_PERCENTILE` percentile. The histogram's
     counters also include the runs that ``keep`` has deleted.
     """
     buckets = read_buckets(reader)
@@ -145,6 +146,6 @@ def _usual_run_us(reader: Reader, workflow: str) -> int | None:
     ]
     cumulative_counts = list(accumulate(runs for runs, _ in completed_buckets))
     for (runs, total_ms), cumulative_count in zip(completed_buckets, cumulative_counts, strict=True):
-        if runs and cumulative_count >= _USUAL_SHARE * cumulative_counts[-1]:
+        if runs and cumulative_count >= _USUAL_PERCENTILE * cumulative_counts[-1]:
             return total_ms * US_PER_MS // runs
     return None

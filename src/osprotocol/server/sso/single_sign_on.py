@@ -2,8 +2,8 @@
 
 A server uses either an OpenID Connect provider (`provider.py`) or an authenticating reverse proxy (`proxy.py`), never
 both. Each yields an `Account`, the person's identity and groups in the external system. `console/pages/sign_in.py`
-passes the account to `Company.admit`, which finds or creates its user. The server's `Authenticator` owns the only
-`Company`, which also exists if single sign-on is not configured.
+passes the account to `SingleSignOn.sign_in`, which finds or creates its user. The server's `Authenticator` owns the
+only `SingleSignOn`, which also exists if single sign-on is not configured.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import EngineError, InvalidOptionError
 from osprotocol.protocol.http import ROLES
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.sso.provider import BACK, Provider, check_safe
-from osprotocol.server.sso.proxy import Proxy, network_of
-from osprotocol.server.sso.visit import Visits
+from osprotocol.server.sso.flow import FlowCookies
+from osprotocol.server.sso.provider import REDIRECT_PATH, Provider, check_secure_url
+from osprotocol.server.sso.proxy import AuthenticatingProxy, parse_network
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
-_HEADER = re.compile(r"[A-Za-z0-9-]+\Z")
+_HEADER_NAME = re.compile(r"[A-Za-z0-9-]+\Z")
 
 
-class Company:
+class SingleSignOn:
     """A server's single sign-on: its provider or proxy, and the rules that map groups to roles.
 
     Args:
@@ -39,36 +39,36 @@ class Company:
 
     Attributes:
         provider: the OpenID Connect provider; None if none is configured.
-        visits: the cookies of sign-ins that are in progress at the provider.
+        flow_cookies: the cookies of sign-ins that are in progress at the provider.
     """
 
     def __init__(self, settings: ServerSettings, services: Services, clock: Clock) -> None:
         self._services = services
-        self._rules = settings.group_roles
+        self._group_roles = settings.group_roles
         """(role, group) pairs. The group None gives the role to every account."""
-        self._public = (settings.public_url or "").rstrip("/")
-        self._proxy = None if settings.proxy is None else Proxy(settings.proxy)
+        self._public_url = (settings.public_url or "").rstrip("/")
+        self._proxy = None if settings.proxy is None else AuthenticatingProxy(settings.proxy)
         self.provider: Provider | None = None
         if settings.provider is not None:
             self.provider = Provider(
-                settings.provider, self._public + BACK, clock, self._rules, settings.outgoing_proxy
+                settings.provider, self._public_url + REDIRECT_PATH, clock, self._group_roles, settings.outgoing_proxy
             )
-        self.visits = Visits(
-            secure=self._public.lower().startswith("https:"),
+        self.flow_cookies = FlowCookies(
+            secure=self._public_url.lower().startswith("https:"),
             port=settings.public_port or settings.port,
             suffix=settings.cookie_suffix,
         )
 
     @property
-    def way_in(self) -> str | None:
+    def sign_in_url(self) -> str | None:
         """The URL that begins a sign-in at the provider; None without a provider.
 
         It is based on the public URL, because the provider redirects there, and the sign-in's cookie must be set for
         that host.
         """
-        return None if self.provider is None else f"{self._public}/sign-in/sso"
+        return None if self.provider is None else f"{self._public_url}/sign-in/sso"
 
-    def named_by_proxy(self, connection: HTTPConnection) -> Account | None:
+    def proxy_account(self, connection: HTTPConnection) -> Account | None:
         """Return the account in the proxy's headers; None without a proxy, or if the headers name nobody."""
         return None if self._proxy is None else self._proxy.account(connection)
 
@@ -76,7 +76,7 @@ class Company:
         """Return whether an account belongs to the user with this name."""
         return await self._services.sso.find_user_name(account) == name
 
-    async def admit(self, account: Account, via: str) -> str:
+    async def sign_in(self, account: Account, via: str) -> str:
         """Find or create the user of an account, update the user's roles from its groups, and return the user's name.
 
         `via` is the way of signing in, for the audit log.
@@ -87,13 +87,13 @@ class Company:
             InvalidOptionError: the person is in too many groups.
         """
         # Only the roles that appear in a rule are granted or revoked. The user's other roles stay as they are.
-        is_granted_by_role = {role: False for role, _ in self._rules}
-        for role, group in self._rules:
+        is_granted_by_role = {role: False for role, _ in self._group_roles}
+        for role, group in self._group_roles:
             is_granted_by_role[role] |= group is None or group in (account.groups or ())
         return (await self._services.sso.sign_in(account, is_granted_by_role, via=via)).name
 
 
-def check_company(settings: ServerSettings) -> None:
+def check_sso_settings(settings: ServerSettings) -> None:
     """Reject single sign-on settings that are incomplete, contradictory or unsafe.
 
     Raises:
@@ -103,7 +103,7 @@ def check_company(settings: ServerSettings) -> None:
     provider, proxy = settings.provider, settings.proxy
     for source in settings.proxy_from:
         # This raises if the address is invalid.
-        network_of(source)
+        parse_network(source)
     if provider is not None and proxy is not None:
         raise InvalidOptionError("--sso", "cannot be used together with --proxy-user")
     if settings.group_roles and provider is None and proxy is None:
@@ -116,15 +116,15 @@ def check_company(settings: ServerSettings) -> None:
         if settings.public_url is None:
             raise InvalidOptionError("--sso", "needs --public-url, the address to which the provider sends people back")
         try:
-            check_safe(provider.issuer, provider.issuer)
+            check_secure_url(provider.issuer, provider.issuer)
         except EngineError:
             problem = f"{provider.issuer[:80]!r} is not valid; use the https address of the provider"
             raise InvalidOptionError("--sso", problem) from None
     if proxy is not None:
         for option, header in (("--proxy-user", proxy.user), ("--proxy-groups", proxy.groups)):
-            if header is not None and not _HEADER.match(header):
+            if header is not None and not _HEADER_NAME.match(header):
                 raise InvalidOptionError(option, f"{header[:40]!r} is not the name of a header")
         if not proxy.sources:
             raise InvalidOptionError("--proxy-user", "needs --proxy-from, the address of the proxy")
         # The constructor validates the proxy's addresses; the object is not needed.
-        Proxy(proxy)
+        AuthenticatingProxy(proxy)

@@ -1,8 +1,8 @@
-"""`Survey`: a health snapshot, with all the facts in which `rules.py` finds incidents.
+"""`HealthSnapshot`: a health snapshot, with all the facts in which `rules.py` finds incidents.
 
 The facts are read from one snapshot of the database, so they agree with each other, and the rules need no I/O. The
 console, the metrics and `watch.py` read them often, so the cost must not grow with the number of old runs.
-`take_survey` is the entry point.
+`take_health_snapshot` is the entry point.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.peers import Peer, starved_runs_in
-from osprotocol._services.incidents.silences import SILENT_US, Silence, read_silences
+from osprotocol._services.incidents.silent_runs import SILENT_US, SilentRun, read_silent_runs
 from osprotocol._services.notifications.outbox import Pace, pace_by_address
 from osprotocol._services.notifications.recipients import CHANNELS_SETTING, Recipients
-from osprotocol._services.webhooks.endpoints import all_info
+from osprotocol._services.webhooks.endpoints import read_all_webhooks
 from osprotocol._services.webhooks.receivers import Receiver
 from osprotocol._store import tallies
 from osprotocol._store.database import Database
@@ -39,15 +39,15 @@ from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.webhook import WebhookInfo
 
-_REQUEST_GROUPS: Final = 100
+_MAX_REQUEST_GROUPS: Final = 100
 """How many groups of open requests are normally checked. A group has the same workflow, approvers, rules and votes."""
 _NOTABLE_LOG_BYTES: Final = 64 << 20
 """Sixteen times the usual size of SQLite's write-ahead log."""
-_SMALL_TABLES: Final = (
+_SMALL_QUERIES: Final = (
     "holders_with_children", "unsuccessful_workflows", "duration_buckets", "all_webhooks", "all_receivers",
     "all_addresses", "next_notifications",
 )  # fmt: skip
-"""The cheap queries without arguments that `read_survey` prefetches."""
+"""The cheap queries without arguments that `read_health_snapshot` prefetches."""
 _errors: Final = ErrorLog("osprotocol.server")
 
 
@@ -67,7 +67,7 @@ class Shortage(NamedTuple):
     problem: ApproverProblem
 
 
-class Undelivered(NamedTuple):
+class UndeliveredAddress(NamedTuple):
     """An address that notifications do not reach.
 
     Attributes:
@@ -83,7 +83,7 @@ class Undelivered(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class HealthSnapshot:
     """The health of an installation at one instant.
 
     Attributes:
@@ -109,16 +109,16 @@ class Survey:
     schedules: Sequence[ScheduleInfo] = ()
     deadlocks: Sequence[tuple[SlotHolder, ...]] = ()
     jams: Sequence[tuple[RunState, str]] = ()
-    silences: Sequence[Silence] = ()
+    silences: Sequence[SilentRun] = ()
     shortages: Sequence[Shortage] = ()
     losses: Sequence[Tally] = ()
     tallies: Sequence[Tally] = ()
     receivers: Mapping[str, str | None] = field(default_factory=dict)
     webhooks: Sequence[WebhookInfo] = ()
-    undelivered: Sequence[Undelivered] = ()
+    undelivered: Sequence[UndeliveredAddress] = ()
     held_log_bytes: int = 0
 
-    def limited_to(self, workflows: Collection[str] | None) -> Survey:
+    def limited_to(self, workflows: Collection[str] | None) -> HealthSnapshot:
         """Return a copy with only the facts about `workflows`; with None, the snapshot itself.
 
         The copy has no webhooks, undelivered notifications or log size, because those belong to no workflow.
@@ -126,7 +126,7 @@ class Survey:
         if workflows is None:
             return self
         visible = set(workflows)
-        return Survey(
+        return HealthSnapshot(
             self.at,
             queues=[lane for lane in self.queues if lane.workflow in visible],
             workers=[worker for worker in self.workers or () if visible & {*worker.workflows, *worker.child_workflows}],
@@ -146,16 +146,16 @@ class Survey:
         return self.receivers.get(tally.subject) if tally.kind in ("refused", "skipped") else tally.subject
 
 
-async def take_survey(
+async def take_health_snapshot(
     database: Database, *, is_thorough: bool = False, workflows: Collection[str] | None = None
-) -> Survey:
+) -> HealthSnapshot:
     """Return a current health snapshot of `workflows`; None means the whole installation.
 
-    Unless `is_thorough` is set, only the `_REQUEST_GROUPS` largest groups of open requests are checked.
+    Unless `is_thorough` is set, only the `_MAX_REQUEST_GROUPS` largest groups of open requests are checked.
     """
-    is_alive, max_groups = database.observe_workers(), ALL_ROWS if is_thorough else _REQUEST_GROUPS
+    is_alive, max_groups = database.observe_workers(), ALL_ROWS if is_thorough else _MAX_REQUEST_GROUPS
     survey = await database.read(
-        lambda reader: read_survey(reader, database.clock.now(), is_alive, max_groups, workflows)
+        lambda reader: read_health_snapshot(reader, database.clock.now(), is_alive, max_groups, workflows)
     )
     if workflows is not None:
         return survey.limited_to(workflows)
@@ -163,13 +163,13 @@ async def take_survey(
     return replace(survey, held_log_bytes=await database.held_log_bytes(_NOTABLE_LOG_BYTES))
 
 
-def read_survey(
+def read_health_snapshot(
     reader: Reader,
     now: int,
     is_alive: Callable[[int], bool],
     max_groups: int = ALL_ROWS,
     workflows: Collection[str] | None = None,
-) -> Survey:
+) -> HealthSnapshot:
     """Return the health snapshot as of `now`, without `held_log_bytes`.
 
     Args:
@@ -177,7 +177,7 @@ def read_survey(
         now: the current instant.
         is_alive: returns whether the worker with a key is alive.
         max_groups: how many groups of open requests to check.
-        workflows: limits only `queues`. The caller filters the rest with `Survey.limited_to`.
+        workflows: limits only `queues`. The caller filters the rest with `HealthSnapshot.limited_to`.
     """
     rows = reader.rows_for_display
     workers_query, requests_query = ("all_workers", (limits.PAGE_SIZE,)), ("alike_requests", (max_groups,))
@@ -188,7 +188,7 @@ def read_survey(
             *initial_queries(now, workflows),
             *needs,
             ("any_user", ('%"approver"%',)),
-            *((query, ()) for query in _SMALL_TABLES),
+            *((query, ()) for query in _SMALL_QUERIES),
         ]
     )
     peers = [peer for peer in map(Peer._make, rows("living_workers")) if is_alive(peer.key)]
@@ -213,17 +213,17 @@ def read_survey(
         ],
         "silences": lambda: [
             silence
-            for silence in read_silences(reader, now, responsive_ids)
+            for silence in read_silent_runs(reader, now, responsive_ids)
             if silence.run_id not in jam_reason_by_run_id
         ],
         "shortages": lambda: [
-            *filter(None, reader.read_all(lambda row: _shortage(reader, roster, *row), rows(*requests_query)))
+            *filter(None, reader.read_all(lambda row: _read_shortage(reader, roster, *row), rows(*requests_query)))
         ],
-        "losses": lambda: list(_losses(reader, now)),
-        "webhooks": lambda: all_info(reader),
-        "undelivered": lambda: list(_undelivered(reader, now)),
+        "losses": lambda: list(_read_losses(reader, now)),
+        "webhooks": lambda: read_all_webhooks(reader),
+        "undelivered": lambda: list(_read_undelivered(reader, now)),
     }
-    return Survey(
+    return HealthSnapshot(
         to_datetime(now),
         workers=workers,
         served_queues={queue for worker in workers for queue in worker.queues},
@@ -233,7 +233,7 @@ def read_survey(
     )
 
 
-def _losses(reader: Reader, now: int) -> Iterator[Tally]:
+def _read_losses(reader: Reader, now: int) -> Iterator[Tally]:
     """Yield the counts of stored top-level runs that recently failed, expired or timed out, and were not retried."""
     spans = [
         (workflow, status, now - QUIET_US) for workflow, status in reader.rows_for_display("unsuccessful_workflows")
@@ -244,7 +244,7 @@ def _losses(reader: Reader, now: int) -> Iterator[Tally]:
             yield Tally(KIND_BY_CANCELLER.get(cancelled_by, "failed"), workflow, *instants_and_count)
 
 
-def _shortage(
+def _read_shortage(
     reader: Reader, roster: Roster, request_id: str, workflow: str, requests: int, since: int
 ) -> Shortage | None:
     """Return the shortage of a group of requests, judged by the one with `request_id`; None if it has none."""
@@ -255,7 +255,7 @@ def _shortage(
     return None
 
 
-def _undelivered(reader: Reader, now: int) -> Iterator[Undelivered]:
+def _read_undelivered(reader: Reader, now: int) -> Iterator[UndeliveredAddress]:
     """Yield the addresses that are failing, or whose notifications have been sendable for over `SILENT_US`."""
     # A `Pace` has a destination's failures, and the instant before which nothing may be sent there.
     paces = pace_by_address(reader.query)
@@ -273,6 +273,6 @@ def _undelivered(reader: Reader, now: int) -> Iterator[Undelivered]:
         for destination in recipients.all_destinations():
             if destination.id in since_by_id:
                 owner = recipients.name_of(destination.owner) or destination.owner
-                yield Undelivered(
+                yield UndeliveredAddress(
                     destination.channel, owner, since_by_id[destination.id], paces.get(destination.id, Pace()).problem
                 )

@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-BEAT_S = 1
+HEARTBEAT_INTERVAL_S = 1
 """The interval between two heartbeats of Celery's worker."""
 _SILENT_S = 5
 """After this long without a heartbeat from Celery, the worker takes no tasks and sends no heartbeats of its own."""
@@ -20,7 +20,7 @@ _FROZEN_S = 30
 _log = logging.getLogger("osprotocol")
 
 
-class Pulse:
+class HeartbeatMonitor:
     """Counts the heartbeats that Celery's worker has missed.
 
     It counts calls of `check` instead of reading a clock, so that a stall of this process is not blamed on Celery.
@@ -37,7 +37,7 @@ class Pulse:
         self._silent_s = 0
         self.on_change: Callable[[], None] = lambda: None
 
-    def hear(self) -> None:
+    def record_heartbeat(self) -> None:
         """Record that a heartbeat or any other message has arrived from Celery's worker."""
         was_silent, self._silent_s = self.is_silent(), 0
         if was_silent:
@@ -45,12 +45,12 @@ class Pulse:
 
     async def check(self) -> float:
         """Add one interval to the silence, and return the seconds until `_bridge.py` must call this again."""
-        self._silent_s += BEAT_S
+        self._silent_s += HEARTBEAT_INTERVAL_S
         if self._silent_s == _SILENT_S:
             self.on_change()
         if self._silent_s == _FROZEN_S:
             self._log_problem()
-        return BEAT_S
+        return HEARTBEAT_INTERVAL_S
 
     def _log_problem(self) -> None:
         if self._may_hold_gil():

@@ -1,8 +1,8 @@
 """The state of an OpenID Connect sign-in while the browser is at the provider.
 
 The server stores nothing. The state is in a short-lived cookie, so only the browser that began a sign-in can complete
-it. `console/pages/sso.py` calls `Visits.begin` and `Visits.keep` when it redirects to the provider, and `Visits.find`
-and `Visits.end` when the browser returns.
+it. `console/pages/sso.py` calls `FlowCookies.begin` and `FlowCookies.store` when it redirects to the provider, and
+`FlowCookies.find` and `FlowCookies.end` when the browser returns.
 """
 
 from __future__ import annotations
@@ -18,50 +18,50 @@ from osprotocol._foundation.ids import Ids
 
 _MAX_AGE_S = 600
 """How long a person may take to sign in at the provider."""
-_COOKIE_CHARACTERS = 3_500
+_MAX_COOKIE_CHARACTERS = 3_500
 """The maximum length of the cookie's value. Browsers limit a cookie to about 4 KB."""
 
 
-class Visit(NamedTuple):
+class SignInFlow(NamedTuple):
     """A sign-in in progress. The protocol's state, nonce and PKCE verifier are all derived from its secret.
 
     Attributes:
         secret: a random value that only this browser and this server know.
-        there: the path to redirect to after the sign-in.
-        dropped: how many optional scopes to omit, because the provider has rejected earlier requests with them.
+        next_path: the path to redirect to after the sign-in.
+        dropped_scopes: how many optional scopes to omit, because the provider has rejected earlier requests with them.
     """
 
     secret: str
-    there: str
-    dropped: int = 0
+    next_path: str
+    dropped_scopes: int = 0
 
     @property
     def state(self) -> str:
         """The OAuth ``state``. The provider's redirect echoes it, which ties the redirect to this sign-in."""
-        return self._part("state")
+        return self._derive("state")
 
     @property
     def nonce(self) -> str:
         """The ``nonce``. The ID token contains it, which ties the token to this sign-in."""
-        return self._part("nonce")
+        return self._derive("nonce")
 
     @property
     def verifier(self) -> str:
         """The PKCE code verifier. Sent with the authorization code, it proves who began this sign-in."""
-        return self._part("verifier")
+        return self._derive("verifier")
 
     @property
     def challenge(self) -> str:
         """The PKCE code challenge: the hash of `verifier`, which the provider receives when the sign-in begins."""
-        return _text(hashlib.sha256(self.verifier.encode()).digest())
+        return _base64url(hashlib.sha256(self.verifier.encode()).digest())
 
-    def _part(self, purpose: str) -> str:
+    def _derive(self, purpose: str) -> str:
         """Derive a value from the secret. It reveals neither the secret nor the values for other purposes."""
-        return _text(hashlib.sha256(f"{purpose} {self.secret}".encode()).digest())
+        return _base64url(hashlib.sha256(f"{purpose} {self.secret}".encode()).digest())
 
 
-class Visits:
-    """Stores a `Visit` in a cookie.
+class FlowCookies:
+    """Stores a `SignInFlow` in a cookie.
 
     The cookie is ``SameSite=Lax``. So unlike the session cookie, it is sent when the provider redirects the browser
     back.
@@ -74,34 +74,36 @@ class Visits:
 
     def __init__(self, *, secure: bool, port: int, suffix: str) -> None:
         self._name = f"__Host-osp_visit{suffix}" if secure else f"osp_visit_{port}{suffix}"
-        self._cookie: dict[str, Any] = {"path": "/", "secure": secure, "httponly": True, "samesite": "lax"}
+        self._cookie_options: dict[str, Any] = {"path": "/", "secure": secure, "httponly": True, "samesite": "lax"}
 
-    def begin(self, next_path: str, dropped_scopes: int = 0) -> Visit:
-        """Return a new `Visit` with a random secret. A `next_path` that is too long for the cookie becomes ``/``."""
-        return Visit(Ids().secret(), next_path if len(next_path) < _COOKIE_CHARACTERS // 2 else "/", dropped_scopes)
+    def begin(self, next_path: str, dropped_scopes: int = 0) -> SignInFlow:
+        """Return a new `SignInFlow` with a random secret. A `next_path` too long for the cookie becomes ``/``."""
+        return SignInFlow(
+            Ids().secret(), next_path if len(next_path) < _MAX_COOKIE_CHARACTERS // 2 else "/", dropped_scopes
+        )
 
-    def keep(self, flow: Visit, response: Response) -> None:
+    def store(self, flow: SignInFlow, response: Response) -> None:
         """Set the cookie on a response. Its value is the three fields joined by dots, with the path in base64."""
-        value = f"{flow.secret}.{_text(flow.there.encode())}.{flow.dropped}"
-        response.set_cookie(self._name, value, max_age=_MAX_AGE_S, **self._cookie)
+        value = f"{flow.secret}.{_base64url(flow.next_path.encode())}.{flow.dropped_scopes}"
+        response.set_cookie(self._name, value, max_age=_MAX_AGE_S, **self._cookie_options)
 
-    def find(self, connection: HTTPConnection) -> Visit | None:
-        """Return the `Visit` in a request's cookie; None if the cookie is missing, has expired or is malformed.
+    def find(self, connection: HTTPConnection) -> SignInFlow | None:
+        """Return the `SignInFlow` in a request's cookie; None if the cookie is missing, has expired or is malformed.
 
         The browser controls the cookie, so the caller must check that the path is local before it redirects there.
         """
-        secret, _, rest = connection.cookies.get(self._name, "")[:_COOKIE_CHARACTERS].partition(".")
+        secret, _, rest = connection.cookies.get(self._name, "")[:_MAX_COOKIE_CHARACTERS].partition(".")
         encoded_path, _, dropped_scopes = rest.partition(".")
         try:
             path = urlsafe_b64decode(encoded_path + "=" * (-len(encoded_path) % 4)).decode()
-            return Visit(secret, path, abs(int(dropped_scopes or 0))) if secret else None
+            return SignInFlow(secret, path, abs(int(dropped_scopes or 0))) if secret else None
         except ValueError:
             return None
 
     def end(self, response: Response) -> None:
         """Delete the cookie."""
-        response.delete_cookie(self._name, **self._cookie)
+        response.delete_cookie(self._name, **self._cookie_options)
 
 
-def _text(data: bytes) -> str:
+def _base64url(data: bytes) -> str:
     return urlsafe_b64encode(data).rstrip(b"=").decode()

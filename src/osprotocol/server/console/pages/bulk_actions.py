@@ -23,7 +23,7 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse
 from starlette.datastructures import FormData, QueryParams
 
-from osprotocol._client.bulk import ACTION_BY_NAME, Selector
+from osprotocol._client.bulk import ACTION_BY_NAME, RunSelector
 from osprotocol._foundation import limits
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
@@ -37,26 +37,26 @@ from osprotocol.server.console.actions import ACTIONS, Action, available_actions
 from osprotocol.server.console.offers import offers_for
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
-from osprotocol.server.console.selection import FIELDS, selected, settled, written
-from osprotocol.server.routes.operations import steer_named
+from osprotocol.server.console.selection import FILTER_PARAMETERS, filter_from_query, format_instant, pinned_query
+from osprotocol.server.routes.operations import control_runs
 from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
-PORTION = limits.PAGE_SIZE
+BATCH_SIZE = limits.PAGE_SIZE
 """The most matching runs that one HTTP request changes."""
-_ASKED = ("cancel", "retry")
+_ACTIONS_TO_CONFIRM = ("cancel", "retry")
 """The actions that need confirmation."""
-_NAMED = 20
+_MAX_LISTED_RUNS = 20
 """The most matching runs, and the most rejected runs, that the confirmation page lists."""
-_PAGES_COUNTED = 10
+_MAX_COUNTED_BATCHES = 10
 """The most batches that are read to count the matching runs. Beyond that, the page says "more than"."""
-_COUNT = re.compile(r"([a-z]{1,20})=([0-9]{1,9})")
+_RESULT_COUNT = re.compile(r"([a-z]{1,20})=([0-9]{1,9})")
 """Matches one entry of the form field ``so_far``, such as ``cancelled=200``."""
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class BulkForm:
     """A bulk action, as its form describes it. The templates write these fields back into the next form.
 
     Attributes:
@@ -78,7 +78,7 @@ class Order:
     so_far: Counter[str]
 
 
-class Found(NamedTuple):
+class AffectedRuns(NamedTuple):
     """The runs to which an action would be applied.
 
     Attributes:
@@ -92,7 +92,7 @@ class Found(NamedTuple):
     is_more: bool = False
 
 
-class _Question(NamedTuple):
+class _Confirmation(NamedTuple):
     """The content of the confirmation page. The field names are variables of ``runs_sure.html``.
 
     Attributes:
@@ -102,13 +102,13 @@ class _Question(NamedTuple):
         rejected: some runs for which the engine would reject the action, each with the reason.
     """
 
-    found: Found
+    found: AffectedRuns
     known: Sequence[RunSnapshot] = ()
     left: int = 0
     rejected: Sequence[tuple[RunSnapshot, str]] = ()
 
 
-def _order(form: FormData, current_time: datetime) -> Order:
+def _parse_form(form: FormData, current_time: datetime) -> BulkForm:
     """Parse and validate the form of a bulk action.
 
     Raises:
@@ -121,16 +121,16 @@ def _order(form: FormData, current_time: datetime) -> Order:
         raise InvalidOptionError("reason", f"is over the limit TEXT_CHARACTERS = {limits.TEXT_CHARACTERS}")
     # Both fields are query strings. Keep only the parameters that the list of runs knows.
     back, matching = (
-        urlencode([pair for pair in parse_qsl(str(form.get(name, ""))) if pair[0] in (*FIELDS, "cursor")])
+        urlencode([pair for pair in parse_qsl(str(form.get(name, ""))) if pair[0] in (*FILTER_PARAMETERS, "cursor")])
         for name in ("back", "matching")
     )
     # The user checked "Select all that match". Freeze the list's filter at this instant, so that later batches do not
     # include runs that started since (for a retry, runs that ended since).
     if form.get("every"):
-        matching = settled(QueryParams(back), current_time, ended=action == "retry")
-    so_far = Counter({word: int(number) for word, number in _COUNT.findall(str(form.get("so_far", "")))})
-    began = str(form.get("began", "")) or written(current_time)
-    return Order(action, reason, back, str(form.get("place", "")), matching, began, so_far)
+        matching = pinned_query(QueryParams(back), current_time, ended=action == "retry")
+    so_far = Counter({word: int(number) for word, number in _RESULT_COUNT.findall(str(form.get("so_far", "")))})
+    began = str(form.get("began", "")) or format_instant(current_time)
+    return BulkForm(action, reason, back, str(form.get("place", "")), matching, began, so_far)
 
 
 @router.post("/runs/bulk")
@@ -140,43 +140,45 @@ async def steer_many(
     """Apply an action to the marked runs or the next batch of matching runs, or first ask for confirmation."""
     # There is room for a full page of "run" fields, as many "again" fields, and the few others.
     form = await request.form(max_files=0, max_fields=2 * limits.PAGE_SIZE + 20)
-    order = _order(form, now(request))
+    order = _parse_form(form, now(request))
     engine = ScopedEngine(state.unscoped.engine, principal)
-    run_ids = _ids(form, "run")
-    run_filter = selected(QueryParams(order.matching), now(request)) if order.matching else None
+    run_ids = _run_ids_in(form, "run")
+    run_filter = filter_from_query(QueryParams(order.matching), now(request)) if order.matching else None
 
     if not form.get("confirmed"):
         if run_filter is None:
-            confirmation = await _question_about_marked(state, run_ids, order.action)
+            confirmation = await _confirmation_for_marked(state, run_ids, order.action)
         else:
-            confirmation = await _question_about_matching(state, run_filter, order.action)
+            confirmation = await _confirmation_for_matching(state, run_filter, order.action)
         if confirmation is not None:
             return await render(request, "runs_sure.html", order=order, **confirmation._asdict())
 
     next_cursor = None
     if run_filter is not None:
-        runs, next_cursor = await _portion(state, run_filter, order.action, str(form.get("cursor", "")) or None)
+        runs, next_cursor = await _next_batch(state, run_filter, order.action, str(form.get("cursor", "")) or None)
         run_ids = [run.id for run in runs]
-    retry_again_ids = _ids(form, "again")
+    retry_again_ids = _run_ids_in(form, "again")
     body = BulkBody(action=order.action, reason=order.reason or None)
     with acting_as(principal):
-        outcomes = await steer_named(state, body, [*run_ids, *retry_again_ids], again=retry_again_ids)
+        outcomes = await control_runs(state, body, [*run_ids, *retry_again_ids], again=retry_again_ids)
     return await _show_outcomes(request, engine, order, outcomes, next_cursor)
 
 
-async def _question_about_matching(state: ScopedState, run_filter: Filter, action: Action) -> _Question | None:
+async def _confirmation_for_matching(state: ScopedState, run_filter: Filter, action: Action) -> _Confirmation | None:
     """Return the confirmation for the matching runs; None if the action needs none, or would change no run."""
-    if action not in _ASKED:
+    if action not in _ACTIONS_TO_CONFIRM:
         return None
-    confirmation = await _count(state, run_filter, action)
+    confirmation = await _count_matching(state, run_filter, action)
     return confirmation if confirmation.found.number else None
 
 
-async def _question_about_marked(state: ScopedState, run_ids: list[str], action: Action) -> _Question | None:
+async def _confirmation_for_marked(state: ScopedState, run_ids: list[str], action: Action) -> _Confirmation | None:
     """Return the confirmation for the marked runs; None if the action needs none, or would change no run."""
-    if action not in _ASKED:
+    if action not in _ACTIONS_TO_CONFIRM:
         return None
-    accepted, rejected = await _sorted_out(state, list((await state.scoped.snapshots(run_ids)).values()), action)
+    accepted, rejected = await _split_by_acceptance(
+        state, list((await state.scoped.snapshots(run_ids)).values()), action
+    )
     if not accepted:
         return None
     already_retried = []
@@ -185,15 +187,15 @@ async def _question_about_marked(state: ScopedState, run_ids: list[str], action:
         if len(accepted) == 1 and not already_retried:
             return None  # the first retry of a single run needs no confirmation
     not_retried = [run for run in accepted if run not in already_retried]
-    return _Question(
-        Found(not_retried, len(not_retried)),
+    return _Confirmation(
+        AffectedRuns(not_retried, len(not_retried)),
         already_retried,
         left=len(run_ids) - len(accepted),
-        rejected=rejected[:_NAMED],
+        rejected=rejected[:_MAX_LISTED_RUNS],
     )
 
 
-async def _sorted_out(
+async def _split_by_acceptance(
     state: ScopedState, runs: Sequence[RunSnapshot], action: Action
 ) -> tuple[list[RunSnapshot], list[tuple[RunSnapshot, str]]]:
     """Return the runs for which the engine would accept an action, and the runs it would reject, each with the reason.
@@ -207,7 +209,7 @@ async def _sorted_out(
 
 
 async def _show_outcomes(
-    request: Request, engine: ScopedEngine, order: Order, outcomes: Sequence[BulkResult], next_cursor: str | None
+    request: Request, engine: ScopedEngine, order: BulkForm, outcomes: Sequence[BulkResult], next_cursor: str | None
 ) -> HTMLResponse:
     """Render the result for each run, rejections first. `next_cursor` is None after the last batch."""
     run_by_id = await engine.snapshots([outcome.run_id for outcome in outcomes])
@@ -227,7 +229,7 @@ async def _show_outcomes(
     )
 
 
-async def _portion(
+async def _next_batch(
     state: ScopedState, run_filter: Filter, action: Action, cursor: str | None
 ) -> tuple[list[RunSnapshot], str | None]:
     """Return the next batch of matching runs that the action suits, and the cursor after it (None at the end)."""
@@ -238,31 +240,33 @@ async def _portion(
         run_filter,
         status=tuple(status for status in run_filter.status if status in bulk_action.statuses) or run_filter.status,
     )
-    selector = Selector(
+    selector = RunSelector(
         state.engine, bulk_action.command_with(by=state.principal.name), run_filter, only_applicable=True
     )
-    runs, next_cursor = await selector.page(PORTION, cursor, state.unscoped.engine.find)
+    runs, next_cursor = await selector.page(BATCH_SIZE, cursor, state.unscoped.engine.find)
     return [run for run in runs if action in available_actions(run)], next_cursor
 
 
-async def _count(state: ScopedState, run_filter: Filter, action: Action) -> _Question:
+async def _count_matching(state: ScopedState, run_filter: Filter, action: Action) -> _Confirmation:
     """Count the matching runs that an action would change, and return the confirmation with the first few of them."""
     listed_runs: list[RunSnapshot] = []
     rejected: list[tuple[RunSnapshot, str]] = []
     accepted_count, cursor = 0, None
-    for _ in range(_PAGES_COUNTED):
-        runs, cursor = await _portion(state, run_filter, action, cursor)
-        accepted, batch_rejected = await _sorted_out(state, runs, action)
-        listed_runs += accepted[: _NAMED - len(listed_runs)]
+    for _ in range(_MAX_COUNTED_BATCHES):
+        runs, cursor = await _next_batch(state, run_filter, action, cursor)
+        accepted, batch_rejected = await _split_by_acceptance(state, runs, action)
+        listed_runs += accepted[: _MAX_LISTED_RUNS - len(listed_runs)]
         rejected += batch_rejected
         accepted_count += len(accepted)
         if cursor is None:
             break
-    return _Question(
-        Found(listed_runs, accepted_count, cursor is not None), left=len(rejected), rejected=rejected[:_NAMED]
+    return _Confirmation(
+        AffectedRuns(listed_runs, accepted_count, cursor is not None),
+        left=len(rejected),
+        rejected=rejected[:_MAX_LISTED_RUNS],
     )
 
 
-def _ids(form: FormData, name: str) -> list[str]:
+def _run_ids_in(form: FormData, name: str) -> list[str]:
     """Return the distinct run ids in the form fields of this name, at most one page of them."""
     return list(dict.fromkeys(str(run_id) for run_id in form.getlist(name)))[: limits.PAGE_SIZE]

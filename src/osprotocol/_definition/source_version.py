@@ -51,7 +51,9 @@ def digest_of_source(function: Callable[..., Any], *kinds: type, with_installed:
     return hasher.hexdigest()[:_DIGEST_CHARACTERS]
 
 
-def editions_of(function: Callable[..., Any], version: str | None, *kinds: type) -> tuple[str, dict[str | None, str]]:
+def source_versions_of(
+    function: Callable[..., Any], version: str | None, *kinds: type
+) -> tuple[str, dict[str | None, str]]:
     """Return a workflow's source version, and a mapping from its old spelling to the current one.
 
     Old releases only: those up to 0.4.0 also digested the packages that are installed under the workflow's folder, as
@@ -63,7 +65,7 @@ def editions_of(function: Callable[..., Any], version: str | None, *kinds: type)
     return source_version, {} if former == source_version else {former: source_version}
 
 
-def key_code_of(function: Callable[..., Any], key_of: Callable[..., Any] | None, *kinds: type) -> str:
+def limit_key_digest_of(function: Callable[..., Any], key_of: Callable[..., Any] | None, *kinds: type) -> str:
     """Return a digest of the code on which a limit's key function `key_of` may depend; "" if there is no such function.
 
     Workers recompute the stored limit keys of a workflow's runs when this digest changes.

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol._definition.code_version import digest_of_source
+from osprotocol._definition.source_version import digest_of_source
 
 _FILES = {
     "osp_types.py": "class Order: ...\n",

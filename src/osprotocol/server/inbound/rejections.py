@@ -32,7 +32,7 @@ _UNAVAILABLE: Final = 503
 _log = logging.getLogger("osprotocol.server")
 
 
-class CountedRefusals:
+class RejectionCounterMiddleware:
     """ASGI middleware that counts the error responses of receivers. It stores no part of a request.
 
     It wraps `SecurityMiddleware`, so that it also sees the rejections of that middleware.
@@ -40,9 +40,9 @@ class CountedRefusals:
 
     def __init__(self, app: ASGIApp, services: Services) -> None:
         self._app, self._services = app, services
-        self._unwritten: list[Tally] = []
+        self._pending_tallies: list[Tally] = []
         """The counts since the last write. Whenever there are any, a call of `_write` is scheduled."""
-        self._logged_at: dict[str, int] = {}
+        self._logged_at_by_name: dict[str, int] = {}
         """When each receiver's last warning was logged, in microseconds, by the receiver's name."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -65,15 +65,15 @@ class CountedRefusals:
         """Count one rejection for a receiver, and log a warning unless the receiver had one in the last hour."""
         clock, now = self._services.clock, self._services.clock.now()
         reason = f"status {status}: " + _REASON_BY_STATUS.get(status, "the sender's log has the response")
-        if now - self._logged_at.get(name, 0) >= QUIET_US:
-            self._logged_at[name] = now
+        if now - self._logged_at_by_name.get(name, 0) >= QUIET_US:
+            self._logged_at_by_name[name] = now
             _log.warning("receiver %s refused a delivery with %s. 'osp doctor' counts further ones", name, reason)
-        if not self._unwritten:
+        if not self._pending_tallies:
             clock.call_at(now + US_PER_S, self._write)
         # A new tally counts one occurrence, whose first and last time are both now.
-        self._unwritten = merge_tallies([*self._unwritten, Tally("refused", name, now, now, reason=reason)])
+        self._pending_tallies = merge_tallies([*self._pending_tallies, Tally("refused", name, now, now, reason=reason)])
 
     def _write(self) -> None:
-        tallies, self._unwritten = self._unwritten, []
+        tallies, self._pending_tallies = self._pending_tallies, []
         with suppress(EngineClosedError):
             self._services.database.write_later(partial(add_tallies, tallies=tallies))

@@ -17,7 +17,7 @@ from typing import Any
 from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._hosted import warn
 
-_REFUSAL = re.compile(r"\b(no|false|reject\w*|den(y|ied)|declined?)\b", re.IGNORECASE)
+_REJECTION = re.compile(r"\b(no|false|reject\w*|den(y|ied)|declined?)\b", re.IGNORECASE)
 """Matches an answer that looks like a rejection, such as ``False`` or ``{"type": "reject"}``."""
 
 
@@ -28,30 +28,35 @@ class AnswerGuard:
     result, also on replay.
 
     Attributes:
-        unused: returns a list with the newest answer if the running execution has not used it, or else an empty list.
-            The code that executes the step sets it.
-        _asking: the journal's record of the previous execution, which asked the question. It is None, and nothing is
-            checked, unless that execution was replayed.
-        _effects: the number of effects in the running execution.
-        _effects_before: the number of effects before the previous execution's interrupt; None if it is unknown.
+        unused_answers: returns a list with the newest answer if the running execution has not used it, or else an empty
+            list. The code that executes the step sets it.
+        _asking_record: the journal's record of the previous execution, which asked the question. It is None, and
+            nothing is checked, unless that execution was replayed.
+        _effect_count: the number of effects in the running execution.
+        _effect_count_at_interrupt: the number of effects before the previous execution's interrupt; None if it is
+            unknown.
     """
 
     def __init__(self) -> None:
-        self._asking: PastOperation | None = None
-        self._effects = 0
-        self._effects_before: int | None = None
-        self.unused: Callable[[], list[Any]] = list
+        self._asking_record: PastOperation | None = None
+        self._effect_count = 0
+        self._effect_count_at_interrupt: int | None = None
+        self.unused_answers: Callable[[], list[Any]] = list
 
     def note_effect(self) -> None:
         """Count an effect before it happens, in any thread, and stop the run if the answer was skipped."""
-        self._effects += 1
-        if self._effects_before is not None and self._effects > self._effects_before and self._is_skipping():
+        self._effect_count += 1
+        if (
+            self._effect_count_at_interrupt is not None
+            and self._effect_count > self._effect_count_at_interrupt
+            and self._is_skipping()
+        ):
             self._stop("It was stopped before its next tool call or idempotency key. Restore the question")
 
     def dump(self, *, is_interrupted: bool) -> dict[str, Any]:
         """Return the fields to store in the result of an execution."""
         if is_interrupted:
-            return {"effects_so_far": self._effects}
+            return {"effects_so_far": self._effect_count}
         return {"skipped": True} if self._is_skipping() else {}
 
     def load(self, fields: dict[str, Any], record: PastOperation | None) -> None:
@@ -59,11 +64,15 @@ class AnswerGuard:
 
         `record` is the execution's record in the journal if it was replayed, and None if it was just executed.
         """
-        if fields.get("skipped") and self._asking is not None and not self._asking.may_skip_answer:
+        if fields.get("skipped") and self._asking_record is not None and not self._asking_record.may_skip_answer:
             self._stop("It has run, so check its effects; nothing after it has. Cancel the run")
-        self.unused = list  # The old function would keep the execution's state in memory.
+        self.unused_answers = list  # The old function would keep the execution's state in memory.
         is_kept = record is not None and record.is_position_kept
-        self._asking, self._effects, self._effects_before = record if is_kept else None, 0, fields.get("effects_so_far")
+        self._asking_record, self._effect_count, self._effect_count_at_interrupt = (
+            record if is_kept else None,
+            0,
+            fields.get("effects_so_far"),
+        )
 
     def _is_skipping(self) -> bool:
         """Return whether the running execution has ignored an answer in a way that must stop the run.
@@ -71,17 +80,17 @@ class AnswerGuard:
         Unchanged code may rightly stop asking, for example once a missing file exists. So unless the code has changed,
         only an answer that looks like a rejection stops the run, and any other causes a warning.
         """
-        asking, answers = self._asking, self.unused()
+        asking, answers = self._asking_record, self.unused_answers()
         if asking is None or not answers or asking.may_skip_answer:
             return False
-        if asking.is_from_other_code or _REFUSAL.search(repr(answers)):
+        if asking.is_from_other_code or _REJECTION.search(repr(answers)):
             return True
         warn(f"{asking.name!r} ran again, and went on without the answer to its interrupt()", in_steps=True)
         return False
 
     def _stop(self, advice: str) -> None:
         """Stop the run until a person accepts the skipped answer, and raise `CancelledError`."""
-        asking = self._asking
+        asking = self._asking_record
         assert asking is not None
         text = (
             f"{asking.name!r} no longer calls the interrupt() that a person has answered. {advice}, "

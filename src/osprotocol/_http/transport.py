@@ -23,8 +23,8 @@ from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.version import __version__
 from osprotocol._http.address import Address, Token
-from osprotocol._http.problems import error_of
-from osprotocol._http.updates import METADATA_KEY, as_promised
+from osprotocol._http.problems import error_from_problem
+from osprotocol._http.updates import METADATA_KEY, translate_response_errors
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
 from osprotocol._values.json import digest, encode
@@ -49,23 +49,23 @@ API = "/api/v1"
 Query = Mapping[str, Any]
 
 # The delays between the tries of a request. Together they are long enough for a server to restart.
-_PAUSES_S = (0.1, 0.3, 0.9, 1.8)
+_RETRY_DELAYS_S = (0.1, 0.3, 0.9, 1.8)
 # If a rate limit asks for a longer delay than this, its error is raised instead.
-_LONGEST_PAUSE_S = 5
-_CONNECT_S = 10.0
+_MAX_RETRY_DELAY_S = 5
+_CONNECT_TIMEOUT_S = 10.0
 # Longer than the server allows any request to take.
-_ANSWER_S = 40.0
+_RESPONSE_TIMEOUT_S = 40.0
 # The server sends a heartbeat on a live stream every 15 s, so a longer silence means that the connection is lost.
-_SILENCE_S = 45.0
+_STREAM_TIMEOUT_S = 45.0
 # The statuses with which a proxy reports that the server behind it is down or overloaded.
-_BUSY = (502, 503, 504)
+_UNAVAILABLE_STATUSES = (502, 503, 504)
 _JSON = "application/json"
 _PROBLEM = "application/problem+json"
 _STREAM = "text/event-stream"
 
 
 @contextmanager
-def _unless_notes_are_unknown() -> Iterator[None]:
+def _suppress_notes_rejection() -> Iterator[None]:
     """Old releases only: suppress a server's rejection of the ``notes`` field, so that the caller continues without it.
 
     Although the server has announced the field, an older one may respond during a deploy or after a rollback.
@@ -79,7 +79,7 @@ def _unless_notes_are_unknown() -> Iterator[None]:
             raise
 
 
-class Calls:
+class Transport:
     """The connections and requests of one client to one server.
 
     To shut down, call `stop`, end the tasks that read streams, and then call `close`.
@@ -90,9 +90,9 @@ class Calls:
         ids: generates the ``Idempotency-Key`` of each POST.
 
     Attributes:
-        `under_way`: how many requests are in flight. Live streams do not count.
-        `answered`: how many requests have finished, successfully or not.
-        `takes_notes`: whether the server has announced the ``notes`` field. `HttpEngine.begin` sets this.
+        `in_flight_count`: how many requests are in flight. Live streams do not count.
+        `finished_count`: how many requests have finished, successfully or not.
+        `supports_notes`: whether the server has announced the ``notes`` field. `HttpEngine.begin` sets this.
 
     Raises:
         NotSupportedError: the extra ``http`` is not installed.
@@ -106,9 +106,9 @@ class Calls:
 
         self.address = address
         self.token = token
-        self.under_way = 0
-        self.answered = 0
-        self.takes_notes = False
+        self.in_flight_count = 0
+        self.finished_count = 0
+        self.supports_notes = False
         self._ids = ids
         # httpx2 and anyio are optional and imported only here, so keep the names that other methods need.
         self._transport_error = httpx2.TransportError
@@ -117,25 +117,28 @@ class Calls:
         self._closed = False
         self._new_scope = anyio.CancelScope
         self._scopes: set[anyio.CancelScope] = set()
-        self._ended = asyncio.Event()
+        self._scope_exited = asyncio.Event()
         """Set whenever a cancel scope exits, to wake `stop`."""
         # Loading the system's certificates is slow, so skip that for plain HTTP, which does not use them.
-        verify = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if address.is_plain else ssl.create_default_context()
+        verify = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if address.is_unencrypted else ssl.create_default_context()
         try:
             new_pool = partial(
                 httpx2.AsyncClient,
                 base_url=address.url + API,
                 headers={"User-Agent": f"osprotocol/{__version__}"},
                 verify=verify,
-                timeout=httpx2.Timeout(_ANSWER_S, connect=_CONNECT_S, pool=None),
+                timeout=httpx2.Timeout(_RESPONSE_TIMEOUT_S, connect=_CONNECT_TIMEOUT_S, pool=None),
                 trust_env=not address.is_local,  # never reach this machine through a proxy
             )
             # Live streams get their own, unbounded pool. They hold their connections, and would exhaust the bounded
             # one.
-            self._http, self._streams = new_pool(), new_pool(limits=httpx2.Limits(max_keepalive_connections=0))
+            self._request_pool, self._stream_pool = (
+                new_pool(),
+                new_pool(limits=httpx2.Limits(max_keepalive_connections=0)),
+            )
         except httpx2.InvalidURL as error:
             raise InvalidOptionError("url", f"{address.url!r} is not usable: {error}") from None
-        self._stream_timeout = httpx2.Timeout(_SILENCE_S, connect=_CONNECT_S, pool=None)
+        self._stream_timeout = httpx2.Timeout(_STREAM_TIMEOUT_S, connect=_CONNECT_TIMEOUT_S, pool=None)
 
     async def get(self, path: str, query: Query | None = None, *, should_retry: bool = True) -> Any:
         """Send a GET request, and return the parsed JSON of the response.
@@ -150,25 +153,25 @@ class Calls:
             OSProtocolError: the server has responded with that error.
         """
         parameters = {name: value for name, value in (query or {}).items() if value is not None}
-        return await self._call("GET", path, query=parameters, should_retry=should_retry)
+        return await self._request("GET", path, query=parameters, should_retry=should_retry)
 
     async def download(self, path: str, stored_digest: str) -> bytes:
         """Return the JSON of a large value, with its type metadata. Raises the same errors as `get`.
 
         `stored_digest` is the digest of the value as it is stored, and shows whether the bytes have changed on the way.
         """
-        value_json = bytes(await self._call("GET", path, should_retry=True, parse=self._read_bytes))
+        value_json = bytes(await self._request("GET", path, should_retry=True, parse=self._read_bytes))
         # The server streams a bare value, but must load all of it to add notes. So request the notes only if the bytes
         # differ from the stored ones, for example because a gateway has dropped the whitespace.
-        if self.takes_notes and digest(value_json) != stored_digest:
-            with _unless_notes_are_unknown(), as_promised():
+        if self.supports_notes and digest(value_json) != stored_digest:
+            with _suppress_notes_rejection(), translate_response_errors():
                 response_json = await self.get(path, {NOTES: "true"})
                 return f"{encode(response_json['value'])}{response_json.get(METADATA_KEY, '')}".encode()
         return value_json
 
     async def download_file(self, path: str) -> bytes:
         """Return the body of a response of any content type. Raises the same errors as `get`."""
-        return bytes(await self._call("GET", path, should_retry=True, parse=self._read_file))
+        return bytes(await self._request("GET", path, should_retry=True, parse=self._read_file))
 
     async def post(self, path: str, body: bytes = b"{}", *, token: Token | None = None) -> Any:
         """Send a POST request, and return the parsed JSON of the response. Retries take effect only once.
@@ -186,18 +189,18 @@ class Calls:
         headers |= to_headers(caller_context())
         if run_id := calling_run_id():
             headers["OSP-Calling-Run"] = run_id
-        send = partial(self._call, "POST", path, headers=headers, token=token, should_retry=True)
-        if self.takes_notes:
-            with _unless_notes_are_unknown():
+        send = partial(self._request, "POST", path, headers=headers, token=token, should_retry=True)
+        if self.supports_notes:
+            with _suppress_notes_rejection():
                 return await send(body=with_notes(body, values_with_metadata(body)))
         # The server does not support notes, or has just rejected them.
         return await send(body=body)
 
     async def delete(self, path: str) -> None:
         """Send a DELETE request, without retries: a second try could not tell whether the first had worked."""
-        await self._call("DELETE", path, should_retry=False)
+        await self._request("DELETE", path, should_retry=False)
 
-    async def _call(
+    async def _request(
         self,
         method: str,
         path: str,
@@ -211,34 +214,35 @@ class Calls:
     ) -> Any:
         """Send a request, and return what `parse` makes of the response; by default, its JSON.
 
-        With `should_retry`, try again after each of `_PAUSES_S` while the server is unreachable or limits the rate.
+        With `should_retry`, try again after each of `_RETRY_DELAYS_S` while the server is unreachable or limits the
+        rate.
         """
-        delays_s = iter(_PAUSES_S if should_retry else ())
-        all_headers = {"Accept": _JSON, **(headers or {}), **self._signed(token)}
-        self.under_way += 1
+        delays_s = iter(_RETRY_DELAYS_S if should_retry else ())
+        all_headers = {"Accept": _JSON, **(headers or {}), **self._auth_headers(token)}
+        self.in_flight_count += 1
         try:
             while True:
                 try:
                     response = await self._send(method, path, params=query, content=body, headers=all_headers)
-                    return (parse or self._read)(response)
+                    return (parse or self._read_json)(response)
                 except self._invalid_url as url_error:
                     raise InvalidOptionError("filter", f"cannot be part of a URL: {url_error}") from None
                 except (self._transport_error, UnreachableError) as cause:
-                    error, delay_s = self._unreachable(cause), next(delays_s, None)
+                    error, delay_s = self._connection_error(cause), next(delays_s, None)
                 except TooManyRequestsError as rate_limit_error:
                     # The request had no effect. If a try is left, wait for as long as the server says.
                     error, delay_s = rate_limit_error, next(delays_s, None) and rate_limit_error.retry_after_s
-                if delay_s is None or delay_s > _LONGEST_PAUSE_S:
+                if delay_s is None or delay_s > _MAX_RETRY_DELAY_S:
                     raise error from None
                 await asyncio.sleep(delay_s)
         finally:
-            self.under_way -= 1
-            self.answered += 1
+            self.in_flight_count -= 1
+            self.finished_count += 1
 
     async def _send(self, method: str, path: str, *, stream: bool = False, **request_options: Any) -> httpx2.Response:
         """Send a request that `stop` can end, also while its connection is being made."""
         with self.cancel_scope():
-            pool = self._streams if stream else self._http
+            pool = self._stream_pool if stream else self._request_pool
             return await pool.send(pool.build_request(method, path, **request_options), stream=stream)
         # A cancelled scope swallows its cancellation, so this line is reached only if `stop` was called.
         raise EngineClosedError()
@@ -261,14 +265,14 @@ class Calls:
                 yield scope
             finally:
                 self._scopes.discard(scope)
-                self._ended.set()
+                self._scope_exited.set()
 
-    def _signed(self, token: Token | None) -> dict[str, str]:
+    def _auth_headers(self, token: Token | None) -> dict[str, str]:
         """Return the ``Authorization`` header for a token, by default the client's; empty if there is none."""
         effective_token = token or self.token
         return {} if effective_token is None else {"Authorization": f"Bearer {effective_token.secret}"}
 
-    def _unreachable(self, cause: Exception) -> OSProtocolError:
+    def _connection_error(self, cause: Exception) -> OSProtocolError:
         """Return the error to raise for a failed connection."""
         if self._closed:
             return EngineClosedError()
@@ -280,14 +284,14 @@ class Calls:
         return UnreachableError(self.address.url, detail.splitlines()[0])
 
     def _read_bytes(self, response: httpx2.Response) -> Any:
-        """Return the body of a successful JSON response unparsed. `_read` handles any other response."""
+        """Return the body of a successful JSON response unparsed. `_read_json` handles any other response."""
         is_json = response.headers.get("content-type", "").partition(";")[0] == _JSON
-        return response.content if response.is_success and is_json else self._read(response)
+        return response.content if response.is_success and is_json else self._read_json(response)
 
     def _read_file(self, response: httpx2.Response) -> Any:
-        return response.content if response.is_success else self._read(response)
+        return response.content if response.is_success else self._read_json(response)
 
-    def _read(self, response: httpx2.Response) -> Any:
+    def _read_json(self, response: httpx2.Response) -> Any:
         """Return the parsed JSON of a response, or None for 204. Raise the matching error for a failure."""
         status, content_type = response.status_code, response.headers.get("content-type", "").partition(";")[0]
         if status == 204:
@@ -298,25 +302,25 @@ class Calls:
         except ValueError:
             raise EngineError(server_url, "the response is not valid JSON") from None
         if isinstance(content, dict):
-            self._keep_annex(response.content, content)
+            self._keep_type_metadata(response.content, content)
         if content_type == _PROBLEM:
-            error = error_of(content, server_url)
+            error = error_from_problem(content, server_url)
             if isinstance(error, EngineClosedError):  # the server's engine is closed, not this client's
                 raise UnreachableError(server_url, "the server is stopping")
             raise error
-        if status in _BUSY:
+        if status in _UNAVAILABLE_STATUSES:
             raise UnreachableError(server_url, f"answered {status} {response.reason_phrase}")
         if not response.is_success or content is None:
             raise EngineError(server_url, f"not an 'osp serve' server: it answered {status} {response.reason_phrase}")
         return content
 
-    def _keep_annex(self, body: bytes, content: dict[str, Any]) -> None:
+    def _keep_type_metadata(self, body: bytes, content: dict[str, Any]) -> None:
         """Add the type metadata of a response's user value to `content`, under `METADATA_KEY`.
 
         `content` is the parsed `body`, and parsing has dropped the metadata. A response has at most one such value.
         """
         try:
-            with as_promised():
+            with translate_response_errors():
                 metadata_by_pointer = metadata_in(body, without_named_notes(content))
         except InvalidValueError as error:  # the response is at fault, not the caller's value
             raise EngineError(self.address.url, f"in the response, {error}") from None
@@ -333,18 +337,18 @@ class Calls:
             OSProtocolError: the server has responded with that error.
         """
         # "return=minimal" leaves out large values. A stream only signals a change; the values are read afterwards.
-        all_headers = {"Accept": _STREAM, "Prefer": "return=minimal", **headers, **self._signed(None)}
+        all_headers = {"Accept": _STREAM, "Prefer": "return=minimal", **headers, **self._auth_headers(None)}
         try:
             response = await self._send("GET", path, headers=all_headers, timeout=self._stream_timeout, stream=True)
             async with aclosing(response):
                 if response.headers.get("content-type", "").partition(";")[0] != _STREAM:
-                    # This is probably an error response, for which `_read` raises.
+                    # This is probably an error response, for which `_read_json` raises.
                     await response.aread()
-                    self._read(response)
+                    self._read_json(response)
                     raise EngineError(self.address.url, "the response is not a live stream")
                 yield self._new_source(response, max_event_size=None)
         except self._transport_error as cause:
-            raise self._unreachable(cause) from None
+            raise self._connection_error(cause) from None
 
     async def stop(self) -> None:
         """Cancel the requests in flight, wait for them, and reject new ones. Their callers get `EngineClosedError`."""
@@ -352,11 +356,11 @@ class Calls:
         for scope in self._scopes:
             scope.cancel()
         while self._scopes:
-            self._ended.clear()
-            await self._ended.wait()
+            self._scope_exited.clear()
+            await self._scope_exited.wait()
 
     async def close(self) -> None:
         """Close all connections. Call this after all streams have ended."""
         await self.stop()
-        await self._http.aclose()
-        await self._streams.aclose()
+        await self._request_pool.aclose()
+        await self._stream_pool.aclose()

@@ -13,13 +13,13 @@ from osprotocol.engine import Update
 from osprotocol.errors import CancelVetoedError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
-_JUDGED_S = limits.BEFORE_CANCEL_MS / 1_000 + 1
+_VERDICT_TIMEOUT_S = limits.BEFORE_CANCEL_MS / 1_000 + 1
 """How long to wait for each update: the callback's time limit, plus a second."""
-_FINAL_EVENTS = ("run.cancelling", "run.cancelled", "run.cancel-vetoed", "run.completed", "run.failed")
+_DECIDING_EVENTS = ("run.cancelling", "run.cancelled", "run.cancel-vetoed", "run.completed", "run.failed")
 """The events that end the wait."""
 
 
-class Verdict:
+class CancelVerdict:
     """Finds the outcome of a cancel in a run's updates. Pass a queue of updates, or subscribe `on_update`."""
 
     def __init__(self, updates: asyncio.Queue[Update] | None = None) -> None:
@@ -39,10 +39,10 @@ class Verdict:
         """
         while True:
             try:
-                update = await asyncio.wait_for(self._updates.get(), _JUDGED_S)
+                update = await asyncio.wait_for(self._updates.get(), _VERDICT_TIMEOUT_S)
             except TimeoutError:
                 return None
-            deciding_events = [event.type for event in update.events() if event.type in _FINAL_EVENTS]
+            deciding_events = [event.type for event in update.events() if event.type in _DECIDING_EVENTS]
             if "run.cancel-vetoed" in deciding_events:
                 raise CancelVetoedError(update.run_id)
             if update.status in (RunStatus.COMPLETED, RunStatus.FAILED):
