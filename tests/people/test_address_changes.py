@@ -51,7 +51,7 @@ async def test_an_address_that_is_unverified_or_taken_only_excludes(client):
     async with office(client) as it:
         await sign_in(it, MIDDLE, "18")
         await di_has_had(it, MIDDLE)
-        assert (await sign_in(it, None, unverified=NEW)).account == OLD
+        assert (await sign_in(it, None, unverified_address=NEW)).account == OLD
         assert [await rights_of(it, one) for one in (MIDDLE, NEW)] == [(False, False)] * 2
 
 

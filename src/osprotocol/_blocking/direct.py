@@ -1,7 +1,7 @@
 """The fast path of the blocking client, which starts a run without going through the event loop.
 
-Handing a start to the loop and then to the engine's writer takes longer than the commit itself. So `Starts.store` in
-`starts.py` first tries `DirectStarter.start`, which handles the simple case and declines all others. On PostgreSQL,
+Handing a start to the loop and then to the engine's writer takes longer than the commit itself. So `StartBatch.store`
+in `starts.py` first tries `DirectStarter.start`, which handles the simple case and declines all others. On PostgreSQL,
 `BlockingExecution.result` also waits for a quick result in the caller's thread, through `StartedRun.wait_briefly`.
 Whenever this module declines or gives up, the call takes the ordinary path.
 """

@@ -70,7 +70,7 @@ class NewHandleQueue:
     async def follow_runs(self) -> None:
         """Make all queued handles that still exist follow their runs now.
 
-        `Background.client` also calls this before every blocking call, since that call might delete the runs.
+        `BackgroundLoop.client` also calls this before every blocking call, since that call might delete the runs.
         """
         while self._handles:
             if (handle := self._handles.popleft()()) is not None:

@@ -237,7 +237,7 @@ def _with_file_contents(payload: str) -> str:
 
 
 def runs_query(filter: Filter, limit: int, cursor: str | None) -> dict[str, Any]:
-    """Return the query parameters for a page of runs. `Calls.get` leaves out those that are None."""
+    """Return the query parameters for a page of runs. `Transport.get` leaves out those that are None."""
     return {**_filter_query(filter), "limit": page_size(limit), "cursor": cursor}
 
 

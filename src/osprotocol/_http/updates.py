@@ -28,7 +28,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 W = TypeVar("W", bound=Wire)
 
 METADATA_KEY = " annex"
-"""The key under which `Calls` adds the type metadata of a response's user value to the parsed JSON.
+"""The key under which `Transport` adds the type metadata of a response's user value to the parsed JSON.
 
 Parsing drops the metadata, which is whitespace. No real field begins with a space.
 """

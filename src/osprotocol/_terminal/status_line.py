@@ -1,7 +1,7 @@
 """Keeps one status line at the bottom of a terminal without disturbing the program's own output or prompts.
 
-`Bar` in `display.py` draws the progress bar with it, while workflow code in the same process may print or prompt at any
-time. So `StatusLine` wraps two methods of the standard streams:
+`BarDisplay` in `display.py` draws the progress bar with it, while workflow code in the same process may print or prompt
+at any time. So `StatusLine` wraps two methods of the standard streams:
 
 - ``write`` erases the line, writes the program's text, and redraws the line below it.
 - ``fileno`` reveals code that is about to bypass ``write``, as `input` does. That code *borrows* the terminal, and the

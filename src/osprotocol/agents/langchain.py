@@ -420,8 +420,8 @@ async def _decide_call(policy: Policy, tool_try: _ToolTry) -> tuple[CallDecision
     response_id = next(
         (message.id for message in reversed(request.state["messages"]) if getattr(message, "tool_calls", None)), None
     )
-    # `handover` is set if `run_graph` runs this agent as a node. It supplies the graph's approvers and timeout as
-    # defaults.
+    # `current_handover` is set if `run_graph` runs this agent as a node. It supplies the graph's approvers and timeout
+    # as defaults.
     rule, graph_handover = rule_for(policy, name, arguments), current_handover.get()
     verdict = CallVerdict(
         policy,

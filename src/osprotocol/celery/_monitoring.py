@@ -1,7 +1,7 @@
 """Answers Celery's `inspect` commands and queries for the length of a queue, from the database.
 
 With a broker, the workers and the broker would reply. Here the process that asks builds the same replies itself, from
-the runs and from the description that each worker has stored. `_run_straight_trial.py` and `_transport.py` call this
+the runs and from the description that each worker has stored. `_control.py` and `_transport.py` call this
 module.
 """
 

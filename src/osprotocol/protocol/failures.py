@@ -2,7 +2,7 @@
 
 Runs have the same *reason* if they have the same workflow, exception type and message, apart from data that varies from
 run to run. For example, ``order 17 not found`` and ``order 18 not found`` are shown as one failure, ``order … not
-found``. `_varying_spans.py` decides what varies, and `_engine/views/failures.py` builds the reports.
+found``. `_varying.py` decides what varies, and `_engine/views/failures.py` builds the reports.
 """
 
 from __future__ import annotations

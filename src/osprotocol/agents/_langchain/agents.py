@@ -241,7 +241,7 @@ def with_turn(graph: Pregel, content: Any) -> Pregel:
         else node
         for name, node in graph.nodes.items()
     }
-    # `unmatched` has removed the wrappers that match answers to interrupts, so put them back on the outside.
+    # `without_matching` has removed the wrappers that match answers to interrupts, so put them back on the outside.
     if graph.nodes["tools"].bound is not tools:
         copied.nodes = matching_nodes(copied)
     vars(copied)[_TURN_ATTRIBUTE] = turn

@@ -40,7 +40,7 @@ class EventRecorder(BaseCallbackHandler):
         messages: the prompt, if this is the step of a model. It is not stored, because a replay has it too.
 
     Attributes:
-        stored: the events as JSON, for the codec `WithEffects`, which also fills this list on replay. Each has a
+        stored: the events as JSON, for the codec `EffectsCodec`, which also fills this list on replay. Each has a
             ``kind``, ``data``, and the number of its ``run``. The list stays empty if there is no listener.
         _number_by_run: the number of each run, which is the index of its first event. Run ids differ in each pass.
         _manager: a callback manager that has only the listeners.

@@ -1,7 +1,7 @@
 """Records the calls of a LangGraph checkpointer as JSON, so that they can be repeated on any checkpointer.
 
-`Thread` in `threads.py` uses such logs to keep in the journal what a graph has read from the user's checkpointer, and
-what it will write there.
+`ThreadSaver` in `threads.py` uses such logs to keep in the journal what a graph has read from the user's checkpointer,
+and what it will write there.
 
 In LangGraph, a graph's state consists of named *channels*, and a *checkpoint* is a snapshot of their values and
 versions. The *writes* of a checkpoint are the updates that tasks have made since. Each subgraph has its own

@@ -267,7 +267,7 @@ class GraphRewriter:
     def _call_graph(
         self, loop: Any, prefix: str, name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any
     ) -> Any:
-        """Run the durable copy of a graph that an entrypoint or a subagent's tool calls; see `intercepting`.
+        """Run the durable copy of a graph that an entrypoint or a subagent's tool calls; see `intercepting_graphs`.
 
         `name` is the name of the called `method`. A graph runs unchanged inside a step, or if it already is a copy. A
         synchronous call can be durable only if it is an ``invoke`` in a worker thread, which may block while the copy

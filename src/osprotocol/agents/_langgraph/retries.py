@@ -27,7 +27,7 @@ async def wait_for_try(
         policies: the node's original policies. The first that covers the error applies, or else the first of all.
         error: the error of the previous try, or None if it is unknown.
         try_number: the number of the coming try, which is 2 for the first retry.
-        location: identifies the node's task in every pass; see `place_of` in `steps.py`.
+        location: identifies the node's task in every pass; see `location_of` in `steps.py`.
     """
     ctx, policy = (
         current_context(),

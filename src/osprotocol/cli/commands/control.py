@@ -82,7 +82,7 @@ async def resume(
 ) -> ExitCode:
     """Resume paused runs. Open requests stay open."""
     if restored:
-        # `_empty` has the filter options that were given an empty value.
+        # `_empty_options` has the filter options that were given an empty value.
         if runs or chosen or chosen._empty_options:
             raise CommandError("--restored applies to all restored runs; use it without run ids and filters")
         return await _resume_restored(session, by)

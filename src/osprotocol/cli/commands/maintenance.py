@@ -116,7 +116,7 @@ async def migrate(
 
     Workers and servers do this when they start, if their role is allowed to.
     """
-    # `is_shared` means that the database is PostgreSQL.
+    # `is_postgres` means that the database is PostgreSQL.
     if not session.is_postgres:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
     require_postgres()

@@ -4,9 +4,9 @@ A request is a run's question to a person. Its kind is ``approval``, ``input``, 
 doubt. An interrupt is an input request from a LangGraph ``interrupt()``; it can be approved or rejected as well as
 answered with a value.
 
-The answering commands take the id of a request or of a run. For a run's id, `find` returns no request, and the command
-means the run's only open request of a suitable kind. Other command modules import the options `By` and `Reason` from
-here.
+The answering commands take the id of a request or of a run. For a run's id, `find_run_or_request` returns no request,
+and the command means the run's only open request of a suitable kind. Other command modules import the options `By` and
+`Reason` from here.
 """
 
 from __future__ import annotations

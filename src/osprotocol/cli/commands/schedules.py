@@ -269,7 +269,7 @@ async def schedule_backfill(
     """
     async with _startable_schedule(session, name, target, f"backfill {name} ...") as schedule:
         zone = zone_named(schedule.info.zone)
-        # `moment` reads a duration as that long ago, so "0s" is now.
+        # `parse_past_time` reads a duration as that long ago, so "0s" is now.
         start_at, end_at = parse_past_time(start, "--from", zone), parse_past_time(end or "0s", "--to", zone)
         run_ids = await schedule.backfill(start_at, end_at, by=by)
     if session.json:

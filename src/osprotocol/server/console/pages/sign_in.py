@@ -137,11 +137,12 @@ async def sign_in_with_account(
     that comes from another site sends the new cookie only on a navigation from our own page.
 
     Raises:
-        NotPermittedError: the person may not sign in; the error says why. `Company.sign_in` lists further errors.
+        NotPermittedError: the person may not sign in; the error says why. `SingleSignOn.sign_in` lists further errors.
     """
     authenticator = authenticator_of(request)
     name = await authenticator.company.sign_in(account, via)
-    # `admit` sets the user's roles from the account's groups, so open event streams must check their permissions again.
+    # `sign_in` sets the user's roles from the account's groups, so open event streams must check their permissions
+    # again.
     authenticator.notify_rights_changed()
     onward = f"/sign-in?{urlencode({'next': there, 'signed': 1})}"
     headers = {"Refresh": f"0; url={url(onward)}"}

@@ -61,7 +61,7 @@ def inputs_for(shape: Shape, value: Any, name: str, mark: DecimalMark) -> Entrie
     """Return the entries that display a value in one field, excluding its nested fields.
 
     Args:
-        shape: the field's shape, already adapted to the value by `fitted` in ``prefill.py``.
+        shape: the field's shape, already adapted to the value by `fit_to_value` in ``prefill.py``.
         value: the value to display; `ABSENT` if there is none.
         name: the name of the field's input.
         mark: the reader's decimal mark; None to use a point.
