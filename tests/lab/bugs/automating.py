@@ -102,8 +102,8 @@ BUGS = (
         "what a dead server was sending is never due again",
         "nobody is told that a run failed",
         "_services/webhooks/outbox.py",
-        "one.tries, now + CLAIM_US)",
-        "one.tries, None)",
+        "delivery.tries, now + CLAIM_US)",
+        "delivery.tries, None)",
         Cases("deliveries", 50),
         r"were given up",
     ),
@@ -111,7 +111,7 @@ BUGS = (
         "a message that failed counts as told",
         "an approver never hears of a request",
         "_services/notifications/dispatcher.py",
-        "[*(one for one in settlements if not one.is_sent), *abandoned]",
+        "[*left_out, *abandoned]",
         "[*settlements, *abandoned]",
         Node(
             "tests/services/notifications/test_notifications.py::test_a_failing_channel_is_tried_for_a_day_and_holds_up_nobody"

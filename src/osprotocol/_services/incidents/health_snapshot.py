@@ -1,4 +1,4 @@
-"""`HealthSnapshot`: a health snapshot, with all the facts in which `rules.py` finds incidents.
+"""`HealthSnapshot`: all the facts about an installation in which `rules.py` finds incidents.
 
 The facts are read from one snapshot of the database, so they agree with each other, and the rules need no I/O. The
 console, the metrics and `watch.py` read them often, so the cost must not grow with the number of old runs.
@@ -154,13 +154,13 @@ async def take_health_snapshot(
     Unless `is_thorough` is set, only the `_MAX_REQUEST_GROUPS` largest groups of open requests are checked.
     """
     is_alive, max_groups = database.observe_workers(), ALL_ROWS if is_thorough else _MAX_REQUEST_GROUPS
-    survey = await database.read(
+    snapshot = await database.read(
         lambda reader: read_health_snapshot(reader, database.clock.now(), is_alive, max_groups, workflows)
     )
     if workflows is not None:
-        return survey.limited_to(workflows)
+        return snapshot.limited_to(workflows)
     # Measure after the read above has ended, because that read would itself hold the log.
-    return replace(survey, held_log_bytes=await database.held_log_bytes(_NOTABLE_LOG_BYTES))
+    return replace(snapshot, held_log_bytes=await database.held_log_bytes(_NOTABLE_LOG_BYTES))
 
 
 def read_health_snapshot(
@@ -181,16 +181,19 @@ def read_health_snapshot(
     """
     rows = reader.rows_for_display
     workers_query, requests_query = ("all_workers", (limits.PAGE_SIZE,)), ("alike_requests", (max_groups,))
-    needs = workers_query, requests_query, ("silent_runs", (now - SILENT_US,)), ("find_setting", (tallies.SETTING,))
-    # Prefetch, in one round trip, what the code below is known to read.
+    # Prefetch, in one round trip, what the code below is known to read. A query that is missing here is only slower.
     reader.fetch(
         [
             *initial_queries(now, workflows),
-            *needs,
+            workers_query,
+            requests_query,
+            ("silent_runs", (now - SILENT_US,)),
+            ("find_setting", (tallies.SETTING,)),
             ("any_user", ('%"approver"%',)),
             *((query, ()) for query in _SMALL_QUERIES),
         ]
     )
+    # Each live worker appears twice: a `Peer` has what it tells other workers, and a `WorkerInfo` what people see.
     peers = [peer for peer in map(Peer._make, rows("living_workers")) if is_alive(peer.key)]
     workers = [worker for row in rows(*workers_query) if (worker := worker_info(row, now, is_alive)).status == "alive"]
     # Each worker publishes its jammed runs in the column `accepts` of its row.
@@ -200,9 +203,8 @@ def read_health_snapshot(
     # The runs of a blocked worker, like jammed runs, have their own incident and must not also count as silent.
     responsive_ids = {peer.id for peer in peers} - {worker.id for worker in workers if worker.blocked_since}
     roster = Roster(reader.query, now)
-    read_by_field: dict[
-        str, Callable[[], Any]
-    ] = {  # These are functions, so that `read_all` can share their round trips.
+    # The keys are fields of `HealthSnapshot`. The values are functions, so that `read_all` can share their round trips.
+    read_by_field: dict[str, Callable[[], Any]] = {
         "queues": lambda: read_queues(reader, now, is_alive, workflows),
         "schedules": lambda: all_schedules(reader, now),
         "deadlocks": lambda: all_cycles(reader),
@@ -224,7 +226,7 @@ def read_health_snapshot(
         "undelivered": lambda: list(_read_undelivered(reader, now)),
     }
     return HealthSnapshot(
-        to_datetime(now),
+        at=to_datetime(now),
         workers=workers,
         served_queues={queue for worker in workers for queue in worker.queues},
         tallies=tallies.read_tallies(reader.query, now),

@@ -1,12 +1,11 @@
 """`find_incidents`: the only code that decides what is an incident. It is pure, and does no I/O.
 
-Each *rule* is a generator that takes a `HealthSnapshot`, the health snapshot from `health_snapshot.py`, and yields
-incidents. ``docs/reference/incidents.md`` lists each kind, and why other things are not incidents.
+Each *rule* is a generator that takes a `HealthSnapshot` (see `health_snapshot.py`) and yields incidents. A new rule
+must be added to `find_incidents`, its kind to `IncidentKind` in `incident.py`, and both to
+``docs/reference/incidents.md``, which also says why other things are not incidents.
 
 A *lane* is the runs of one workflow in one queue, and `HealthSnapshot.queues` has a `QueueHealth` for each. A *tick* is
-an instant at which a schedule should start a run. The positional arguments of `Incident` are, in order:
-
-    kind, subject, count, since, severity, summary, remedy, path, detail, workflows
+an instant at which a schedule should start a run. A *tally* counts the recent failures of one kind and subject.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Final, TypeVar, get_args
+from typing import Final, NamedTuple, TypeVar, get_args
 from urllib.parse import quote
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
@@ -56,20 +55,42 @@ _HANG_WITHOUT_HISTORY: Final = timedelta(hours=1)
 """How long a step without a usual duration may be silent before that is a warning."""
 _MAX_NAMED: Final = 5
 """The most workflows, requests or addresses that an incident's detail names."""
-_REPORT_BY_TALLY_KIND: Final[dict[TallyKind, tuple[str, str, int | None]]] = {
-    "failed": ("{runs} of {name} failed", "see 'osp failures'", 1),
-    "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=", 3),
-    "timed-out": ("{runs} of {name} timed out", "find the slow step, or raise the timeout", 3),
-    "cleanup": (
+
+
+class _TallyReport(NamedTuple):
+    """How to report one kind of counted failure.
+
+    Attributes:
+        summary: a template. ``{name}`` is the subject, and the other placeholder is the count with its noun.
+        warning_count: the count from which the incident is a warning; None if it never is.
+    """
+
+    summary: str
+    remedy: str
+    warning_count: int | None
+
+
+_REPORT_BY_TALLY_KIND: Final[dict[TallyKind, _TallyReport]] = {
+    "failed": _TallyReport("{runs} of {name} failed", "see 'osp failures'", warning_count=1),
+    "expired": _TallyReport("{runs} of {name} expired", "add workers, or raise its limit or expires=", warning_count=3),
+    "timed-out": _TallyReport(
+        "{runs} of {name} timed out", "find the slow step, or raise the timeout", warning_count=3
+    ),
+    "cleanup": _TallyReport(
         "{cleanups} of {name} did not finish",
         "find them with 'osp list --status cancelled --text cleanup', and do the rest by hand",
-        1,
+        warning_count=1,
     ),
-    "callback": ("{callbacks} of {name} failed", "see the workers' logs; a callback is not called again", 1),
-    "refused": ("Receiver {name} refused {deliveries}", "correct that, and have the service send them again", 3),
-    "skipped": ("Receiver {name} skipped {deliveries}", "'osp audit' says why; resend those that you need", None),
+    "callback": _TallyReport(
+        "{callbacks} of {name} failed", "see the workers' logs; a callback is not called again", warning_count=1
+    ),
+    "refused": _TallyReport(
+        "Receiver {name} refused {deliveries}", "correct that, and have the service send them again", warning_count=3
+    ),
+    "skipped": _TallyReport(
+        "Receiver {name} skipped {deliveries}", "'osp audit' says why; resend those that you need", warning_count=None
+    ),
 }
-"""For each kind of counted failure: the summary, the remedy, and the count from which it is a warning (None: never)."""
 _CAUSES_BY_EFFECT: Final[dict[IncidentKind, tuple[IncidentKind, ...]]] = {
     "backlog": ("worker", "jammed", "hung"),
     "limited": ("deadlock", "jammed", "hung"),
@@ -79,18 +100,18 @@ _CAUSES_BY_EFFECT: Final[dict[IncidentKind, tuple[IncidentKind, ...]]] = {
 
 
 def find_incidents(
-    survey: HealthSnapshot, workflows: Collection[str] | None = None, *, is_admin: bool = True
+    snapshot: HealthSnapshot, workflows: Collection[str] | None = None, *, is_admin: bool = True
 ) -> list[Incident]:
     """Return the incidents in a health snapshot, the most urgent first.
 
     An incident that another one explains is not listed itself, but among the `effects` of its cause.
 
     Args:
-        survey: the health snapshot.
+        snapshot: the health snapshot.
         workflows: the only workflows that the viewer may see; None means all.
         is_admin: whether the viewer may see why a webhook or notification fails.
     """
-    survey = survey.limited_to(workflows)
+    snapshot = snapshot.limited_to(workflows)
     rules = (
         _no_worker_incidents,
         _blocking_incidents,
@@ -101,29 +122,40 @@ def find_incidents(
         _schedule_incidents,
         _failure_count_incidents,
         _unanswerable_incidents,
+        _growing_log_incidents,
     )
-    incidents = [incident for rule in rules for incident in rule(survey)]
-    incidents += _growing_log_incidents(survey)
+    incidents = [incident for rule in rules for incident in rule(snapshot)]
     if workflows is not None:
         # An error may come from a child run of a workflow that the viewer must not see.
         incidents = [
             replace(incident, detail=without_hidden_child(incident.detail, workflows.__contains__))
             for incident in incidents
         ]
-    for incident in (*_webhook_incidents(survey), *_notification_incidents(survey)):
+    for incident in (*_webhook_incidents(snapshot), *_notification_incidents(snapshot)):
         incidents.append(incident if is_admin else replace(incident, detail="", remedy="ask an administrator", path=""))
     incidents.sort(key=lambda incident: (get_args(Severity).index(incident.severity), -incident.count, incident.key))
+    return _nest_effects(incidents, snapshot)
+
+
+def _nest_effects(incidents: list[Incident], snapshot: HealthSnapshot) -> list[Incident]:
+    """Move each incident that another explains into the `effects` of its most urgent cause, and return the rest.
+
+    `incidents` are sorted with the most urgent first, and keep that order.
+    """
     causes = [
         incident for incident in incidents if incident.kind not in _CAUSES_BY_EFFECT and incident.severity != "info"
     ]
-    # Group each incident under the key of its most urgent cause, or under "" if it has none.
-    incidents_by_cause = _group_by(
-        incidents, lambda incident: next((cause.key for cause in causes if _explains(cause, incident, survey)), "")
-    )
-    return [replace(incident, effects=tuple(incidents_by_cause[incident.key])) for incident in incidents_by_cause[""]]
+    no_cause = ""
+
+    def cause_key_of(incident: Incident) -> str:
+        return next((cause.key for cause in causes if _explains(cause, incident, snapshot)), no_cause)
+
+    incidents_by_cause = _group_by(incidents, cause_key_of)
+    unexplained = incidents_by_cause[no_cause]
+    return [replace(incident, effects=tuple(incidents_by_cause[incident.key])) for incident in unexplained]
 
 
-def _explains(cause: Incident, effect: Incident, survey: HealthSnapshot) -> bool:
+def _explains(cause: Incident, effect: Incident, snapshot: HealthSnapshot) -> bool:
     """Return whether one incident is the likely cause of another.
 
     This is a heuristic. For example, a schedule that skips its ticks is blamed on a hung run of the same workflow. A
@@ -131,27 +163,42 @@ def _explains(cause: Incident, effect: Incident, survey: HealthSnapshot) -> bool
     """
     if cause.kind not in _CAUSES_BY_EFFECT.get(effect.kind, ()):
         return False
-    if effect.kind == "schedule":
-        # `_schedule_incidents` sets `since` only for an overdue tick, and clears `fails_doctor` only if ticks are
-        # skipped because an earlier run has not ended. A blocked worker explains only the first, a missing worker both,
-        # and any other cause only the second.
-        is_overdue, is_skipping = effect.since is not None, not effect.fails_doctor
-        if not (is_overdue if cause.kind == "worker" else is_skipping or (is_overdue and cause.kind == "no-worker")):
-            return False
-    if effect.kind == "backlog" and cause.kind == "worker":
-        return set(cause.workflows).issuperset(effect.workflows)
-    if effect.kind == "backlog":  # Jammed or hung runs explain it if they are at least half of what the queue executes.
-        lanes_of_queue = [lane for lane in survey.queues if lane.queue == effect.lanes[0].queue]
-        return any(lane.workflow in cause.workflows for lane in lanes_of_queue) and (
-            2 * cause.count >= sum(lane.executing for lane in lanes_of_queue)
-        )
+    if effect.kind == "backlog":
+        return _explains_backlog(cause, effect, snapshot)
+    if effect.kind == "schedule" and not _can_stall_schedule(cause, effect):
+        return False
     return not set(cause.workflows).isdisjoint(effect.workflows)
 
 
-def _group_by(items: Iterable[T], key: Callable[[T], str]) -> defaultdict[str, list[T]]:
+def _explains_backlog(cause: Incident, backlog: Incident, snapshot: HealthSnapshot) -> bool:
+    """Return whether a blocked worker, or jammed or hung runs, are the likely cause of a queue's backlog."""
+    if cause.kind == "worker":
+        return set(cause.workflows).issuperset(backlog.workflows)
+    # All lanes of a backlog are in the same queue.
+    lanes_of_queue = [lane for lane in snapshot.queues if lane.queue == backlog.lanes[0].queue]
+    if not any(lane.workflow in cause.workflows for lane in lanes_of_queue):
+        return False
+    # The jammed or hung runs must be at least half of what the queue executes.
+    return 2 * cause.count >= sum(lane.executing for lane in lanes_of_queue)
+
+
+def _can_stall_schedule(cause: Incident, schedule_incident: Incident) -> bool:
+    """Return whether this kind of cause fits the way in which a schedule fails to start runs."""
+    # `_schedule_incidents` sets `since` only for an overdue tick, and clears `fails_doctor` only if ticks are skipped
+    # because an earlier run has not ended.
+    is_overdue = schedule_incident.since is not None
+    is_skipping = not schedule_incident.fails_doctor
+    if cause.kind == "worker":
+        return is_overdue
+    if cause.kind == "no-worker":
+        return is_overdue or is_skipping
+    return is_skipping
+
+
+def _group_by(values: Iterable[T], key: Callable[[T], str]) -> defaultdict[str, list[T]]:
     groups = defaultdict[str, list[T]](list)
-    for item in items:
-        groups[key(item)].append(item)
+    for value in values:
+        groups[key(value)].append(value)
     return groups
 
 
@@ -159,9 +206,9 @@ def _warning_if(is_serious: object) -> Severity:
     return "warning" if is_serious else "info"
 
 
-def _instant_before(survey: HealthSnapshot, milliseconds: int) -> datetime:
+def _instant_before(snapshot: HealthSnapshot, milliseconds: int) -> datetime:
     """Return the instant that is `milliseconds` before the snapshot."""
-    return survey.at - timedelta(milliseconds=milliseconds)
+    return snapshot.at - timedelta(milliseconds=milliseconds)
 
 
 def _waiting_runs_path(*workflows: str) -> str:
@@ -173,94 +220,117 @@ def _waiting_runs_path(*workflows: str) -> str:
 # ---------------------------------------------------------------------------- workers
 
 
-def _lacks_worker(lane: QueueHealth, survey: HealthSnapshot) -> bool:
+def _lacks_worker(lane: QueueHealth, snapshot: HealthSnapshot) -> bool:
     """Return whether no live worker can execute a lane's runs."""
-    if lane.unserved or lane.workers or survey.workers is None:
-        return lane.unserved > 0
+    if lane.unserved > 0:
+        return True
+    if lane.workers or snapshot.workers is None:
+        return False
     # `unserved` leaves out due ticks, the due timers of awaiting runs, and the runs that a dead worker holds. So if it
     # is 0 and no worker takes the lane, check the live workers themselves.
     return not any(
         lane.workflow in (*worker.workflows, *worker.child_workflows)
         and (lane.queue in worker.queues or lane.executing)
-        for worker in survey.workers
+        for worker in snapshot.workers
     )
 
 
-def _count_ready_runs(lane: QueueHealth, survey: HealthSnapshot) -> int:
+def _count_ready_runs(lane: QueueHealth, snapshot: HealthSnapshot) -> int:
     """Return how many runs of a lane are ready, without the overdue ticks that `lane.ready` also counts."""
     overdue_ticks = sum(
-        schedule.workflow == lane.workflow and schedule.overdue_since is not None for schedule in survey.schedules
+        schedule.workflow == lane.workflow and schedule.overdue_since is not None for schedule in snapshot.schedules
     )
     return max(0, lane.ready - overdue_ticks)
 
 
-def _no_worker_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _no_worker_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each queue that no worker serves, and for each workflow that no worker has."""
 
     def is_about_queue(lane: QueueHealth) -> bool:
-        has_no_worker = survey.workers is not None and lane.queue not in survey.served_queues
+        has_no_worker = snapshot.workers is not None and lane.queue not in snapshot.served_queues
         return lane.is_queue_unserved or has_no_worker
 
     def subject_of(lane: QueueHealth) -> str:
         return f"queue {lane.queue}" if is_about_queue(lane) else f"workflow {lane.workflow}"
 
-    waiting = (lane for lane in survey.queues if not lane.pauses and (lane.unserved or lane.ready))
-    for subject, lanes in _group_by((lane for lane in waiting if _lacks_worker(lane, survey)), subject_of).items():
-        names, queue = tuple(dict.fromkeys(lane.workflow for lane in lanes)), lanes[0].queue
-        runs = sum(max(lane.unserved, _count_ready_runs(lane, survey)) for lane in lanes)
+    waiting = (lane for lane in snapshot.queues if not lane.pauses and (lane.unserved or lane.ready))
+    for subject, lanes in _group_by((lane for lane in waiting if _lacks_worker(lane, snapshot)), subject_of).items():
+        names = tuple(dict.fromkeys(lane.workflow for lane in lanes))
+        runs = sum(max(lane.unserved, _count_ready_runs(lane, snapshot)) for lane in lanes)
         if not runs:
             continue  # Only ticks are waiting, and `_schedule_incidents` reports those.
         is_due = any(lane.ready for lane in lanes)
         is_queue = is_about_queue(lanes[0])
         verb = "serves" if is_queue else "has"
+        queue_option = "" if lanes[0].queue == DEFAULT_QUEUE else f" --queue {lanes[0].queue}"
         yield Incident(
-            "no-worker", subject, runs,
-            _instant_before(survey, max(lane.oldest_wait_ms for lane in lanes)) if is_due else None,
-            "critical" if is_due else "info",  # workers may scale to zero while runs sleep
-            f"No running worker {verb} {subject}, so {count(runs, 'run')} cannot continue",
-            f"start one with 'osp worker TARGET{'' if queue == DEFAULT_QUEUE else f' --queue {queue}'}'",
-            _waiting_runs_path(*names), f"this affects {listed(names, _MAX_NAMED)}" if is_queue else "", names,
+            kind="no-worker",
+            subject=subject,
+            count=runs,
+            since=_instant_before(snapshot, max(lane.oldest_wait_ms for lane in lanes)) if is_due else None,
+            severity="critical" if is_due else "info",  # workers may scale to zero while runs sleep
+            summary=f"No running worker {verb} {subject}, so {count(runs, 'run')} cannot continue",
+            remedy=f"start one with 'osp worker TARGET{queue_option}'",
+            path=_waiting_runs_path(*names),
+            detail=f"this affects {listed(names, _MAX_NAMED)}" if is_queue else "",
+            workflows=names,
             fails_doctor=any(lane.has_backlog and lane.oldest_wait_ms > _MAX_WAIT_MS for lane in lanes),
-        )  # fmt: skip
+        )
 
 
-def _blocking_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _blocking_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield the incidents for blocked workers, deadlocks, and jammed runs.
 
     In a deadlock, runs wait for each other's slots under limits. Jammed runs fill a worker or a step's limit while they
     wait for other runs that need the same capacity.
     """
-    for worker in survey.workers or ():
+    for worker in snapshot.workers or ():
         if worker.problem is not None:
             problem, remedy = split_worker_problem(worker.problem)
             yield Incident(
-                "worker",
-                worker.id,
-                1,
-                worker.blocked_since,
-                "critical",
-                f"Worker {worker.name} is blocked",
-                remedy.lower(),
-                "workers",
-                f"{worker.id} {problem}",
-                (*worker.workflows, *worker.child_workflows),
+                kind="worker",
+                subject=worker.id,
+                count=1,
+                since=worker.blocked_since,
+                severity="critical",
+                summary=f"Worker {worker.name} is blocked",
+                remedy=remedy.lower(),
+                path="workers",
+                detail=f"{worker.id} {problem}",
+                workflows=(*worker.workflows, *worker.child_workflows),
                 fails_doctor=True,
             )
     # A cycle may involve several limits. The first name in alphabetical order serves as its subject.
-    for limit, cycles in _group_by(survey.deadlocks, lambda cycle: min(holder.limit for holder in cycle)).items():
+    for limit, cycles in _group_by(snapshot.deadlocks, lambda cycle: min(holder.limit for holder in cycle)).items():
         detail = explain_cycle(cycles[0])
         yield Incident(
-            "deadlock", limit, sum(map(len, cycles)), None, "critical",
-            f"Runs are waiting for each other's places in {count(len(cycles), 'deadlock')}", DEADLOCK_REMEDY,
-            f"runs/{cycles[0][0].run_id}", detail, tuple({holder.workflow for cycle in cycles for holder in cycle}),
-        )  # fmt: skip
-    if survey.jams:
-        (first_run, reason), names = survey.jams[0], tuple(sorted({run.workflow for run, _ in survey.jams}))
+            kind="deadlock",
+            subject=limit,
+            count=sum(map(len, cycles)),
+            since=None,
+            severity="critical",
+            summary=f"Runs are waiting for each other's places in {count(len(cycles), 'deadlock')}",
+            remedy=DEADLOCK_REMEDY,
+            path=f"runs/{cycles[0][0].run_id}",
+            detail=detail,
+            workflows=tuple({holder.workflow for cycle in cycles for holder in cycle}),
+        )
+    if snapshot.jams:
+        first_run, reason = snapshot.jams[0]
+        names = tuple(sorted({run.workflow for run, _ in snapshot.jams}))
         detail, remedy = split_stuck(reason)
         yield Incident(
-            "jammed", "workers", len(survey.jams), None, "critical", f"Runs of {listed(names)} block each other",
-            remedy, f"runs/{first_run.id}", detail, names,
-        )  # fmt: skip
+            kind="jammed",
+            subject="workers",
+            count=len(snapshot.jams),
+            since=None,
+            severity="critical",
+            summary=f"Runs of {listed(names)} block each other",
+            remedy=remedy,
+            path=f"runs/{first_run.id}",
+            detail=detail,
+            workflows=names,
+        )
 
 
 def _remedy_for_hang(silence: SilentRun) -> str:
@@ -269,7 +339,7 @@ def _remedy_for_hang(silence: SilentRun) -> str:
     return "cancel and retry" if silence.saga is None else "restart its worker"
 
 
-def _hung_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _hung_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each workflow with runs that have been silent for unusually long.
 
     For example, a step that usually takes up to 2 minutes is listed after 6 minutes without progress. The incident is a
@@ -277,121 +347,166 @@ def _hung_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
     slow is reported too, which is why the summary says "may be hung".
     """
 
-    def has_lasted(silence: SilentRun, without_history: timedelta, at_least: timedelta = timedelta()) -> bool:
-        limit = without_history if silence.usual_us is None else timedelta(microseconds=_HANG_FACTOR * silence.usual_us)
-        return survey.at - to_datetime(silence.since) >= max(limit, at_least)
+    def is_unusually_long(silence: SilentRun, *, limit_without_history: timedelta) -> bool:
+        limit = limit_without_history
+        if silence.usual_us is not None:
+            limit = timedelta(microseconds=_HANG_FACTOR * silence.usual_us)
+        return snapshot.at - to_datetime(silence.since) >= max(limit, timedelta())
 
-    slow = (silence for silence in survey.silences if has_lasted(silence, MIN_PROBLEM_DURATION))
+    def is_serious(silence: SilentRun) -> bool:
+        has_lasted = snapshot.at - to_datetime(silence.since) >= MIN_PROBLEM_DURATION
+        return has_lasted and is_unusually_long(silence, limit_without_history=_HANG_WITHOUT_HISTORY)
+
+    slow = (
+        silence
+        for silence in snapshot.silences
+        if is_unusually_long(silence, limit_without_history=MIN_PROBLEM_DURATION)
+    )
     for workflow, runs in _group_by(slow, lambda silence: silence.workflow).items():
         oldest = min(runs, key=lambda silence: silence.since)
+        since = to_datetime(oldest.since)
         # The step's name is "" if it is unknown, and the workflow's own name for a task.
-        since, step = to_datetime(oldest.since), "it" if oldest.step in ("", workflow) else f"step {oldest.step}"
+        step = "it" if oldest.step in ("", workflow) else f"step {oldest.step}"
         usual = "has never completed before"
         if oldest.usual_us is not None:
             usual = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
+        silent_for = duration(snapshot.at - since)
         remedy = f"{_remedy_for_hang(oldest)} ({_consequences.CONTINUE}); then set a timeout, or report progress"
         without_timeout = [silence for silence in runs if not silence.has_timeout]
         yield Incident(
-            "hung",
-            workflow,
-            len(runs),
-            since,
-            _warning_if(
-                any(has_lasted(silence, _HANG_WITHOUT_HISTORY, MIN_PROBLEM_DURATION) for silence in without_timeout)
-            ),
-            f"{count(len(runs), 'run')} of {workflow} may be hung, with no progress for {duration(survey.at - since)}",
-            remedy if without_timeout else "wait for its timeout",
-            f"runs/{oldest.run_id}",
-            f"see run {oldest.run_id}; {step} {usual}",
-            (workflow,),
+            kind="hung",
+            subject=workflow,
+            count=len(runs),
+            since=since,
+            severity=_warning_if(any(map(is_serious, without_timeout))),
+            summary=f"{count(len(runs), 'run')} of {workflow} may be hung, with no progress for {silent_for}",
+            remedy=remedy if without_timeout else "wait for its timeout",
+            path=f"runs/{oldest.run_id}",
+            detail=f"see run {oldest.run_id}; {step} {usual}",
+            workflows=(workflow,),
         )
 
 
 # ------------------------------------------------------------------------------- runs
 
 
-def _backlog_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _backlog_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each queue whose workers fall behind.
 
     Backlogs are reported by queue, because its workflows wait for the same workers. Lanes without a worker are left to
     `_no_worker_incidents`.
     """
-    behind = (lane for lane in survey.queues if lane.has_backlog and _count_ready_runs(lane, survey))
-    served = (lane for lane in behind if lane.workers or not _lacks_worker(lane, survey))
-    for queue, lanes in _group_by(sorted(served, key=lambda lane: -lane.ready), lambda lane: lane.queue).items():
-        names, runs = tuple(lane.workflow for lane in lanes), sum(lane.ready for lane in lanes)
+    behind = (lane for lane in snapshot.queues if lane.has_backlog and _count_ready_runs(lane, snapshot))
+    served = (lane for lane in behind if lane.workers or not _lacks_worker(lane, snapshot))
+    fullest_first = sorted(served, key=lambda lane: -lane.ready)
+    for queue, lanes in _group_by(fullest_first, lambda lane: lane.queue).items():
+        names = tuple(lane.workflow for lane in lanes)
+        runs = sum(lane.ready for lane in lanes)
         wait_ms = max(lane.oldest_wait_ms for lane in lanes)
+        name = _name_with_queue(listed(names), queue)
         yield Incident(
-            "backlog", f"queue {queue}", runs, _instant_before(survey, wait_ms), _warning_if(wait_ms > _MAX_WAIT_MS),
-            f"{_name_with_queue(listed(names), queue)}: {count(runs, 'run')} ready, the oldest for {duration(wait_ms)}",
-            "add workers", _waiting_runs_path(*names), workflows=names, lanes=tuple(lanes),
+            kind="backlog",
+            subject=f"queue {queue}",
+            count=runs,
+            since=_instant_before(snapshot, wait_ms),
+            severity=_warning_if(wait_ms > _MAX_WAIT_MS),
+            summary=f"{name}: {count(runs, 'run')} ready, the oldest for {duration(wait_ms)}",
+            remedy="add workers",
+            path=_waiting_runs_path(*names),
+            workflows=names,
+            lanes=tuple(lanes),
             fails_doctor=wait_ms > _MAX_WAIT_MS,
-        )  # fmt: skip
+        )
 
 
 def _name_with_queue(name: str, queue: str) -> str:
     return name if queue == DEFAULT_QUEUE else f"{name} in queue {queue}"
 
 
-def _lane_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
-    for lane in survey.queues:
+def _lane_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
+    for lane in snapshot.queues:
         yield from (
             replace(incident, workflows=(lane.workflow,), lanes=(lane,))
-            for incident in _incidents_of_lane(lane, survey)
+            for incident in _incidents_of_lane(lane, snapshot)
         )
 
 
-def _incidents_of_lane(lane: QueueHealth, survey: HealthSnapshot) -> Iterator[Incident]:
+def _incidents_of_lane(lane: QueueHealth, snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield the incidents for a lane's runs that wait behind a limit, keep retrying, or have stopped for attention."""
     name = _name_with_queue(lane.workflow, lane.queue)
     if lane.has_limit_backlog:
         is_stalled = lane.oldest_limited_ms > _MAX_WAIT_MS and not lane.completed_last_hour
         advice = "check its rate and the runs that hold its slots" if is_stalled else "wait for their turn"
         yield Incident(
-            "limited", name, lane.limited, _instant_before(survey, lane.oldest_limited_ms),
-            _warning_if(is_stalled),
-            f"{name}: {lane.limited:,} runs are waiting behind a limit, "
+            kind="limited",
+            subject=name,
+            count=lane.limited,
+            since=_instant_before(snapshot, lane.oldest_limited_ms),
+            severity=_warning_if(is_stalled),
+            summary=f"{name}: {lane.limited:,} runs are waiting behind a limit, "
             f"the oldest for {duration(lane.oldest_limited_ms)}",
-            f"{advice}, or raise the limit", _waiting_runs_path(lane.workflow), describe_limited_steps(lane),
-        )  # fmt: skip
+            remedy=f"{advice}, or raise the limit",
+            path=_waiting_runs_path(lane.workflow),
+            detail=describe_limited_steps(lane),
+        )
     if retries := lane.retrying:
-        upcoming = f"{next_try(retries.next_at - survey.at)}; 'osp retry --now -w {lane.workflow}' skips the delay"
-        if lane.limited_steps and retries.next_at <= survey.at:
+        upcoming = f"{next_try(retries.next_at - snapshot.at)}; 'osp retry --now -w {lane.workflow}' skips the delay"
+        if lane.limited_steps and retries.next_at <= snapshot.at:
             upcoming = f"next try {WHEN_LIMIT_ALLOWS}"
+        has_lasted = timedelta(milliseconds=retries.longest_ms) >= MIN_PROBLEM_DURATION
         yield Incident(
-            "retrying", name, retries.runs, retries.since,
-            _warning_if(timedelta(milliseconds=retries.longest_ms) >= MIN_PROBLEM_DURATION and not lane.pauses),
-            f"{name}: {count(retries.runs, 'run')} retrying for {duration(survey.at - retries.since)}",
-            "no try while it is paused" if lane.pauses else upcoming,
-            f"runs?retrying=yes&workflow={quote(lane.workflow)}", failed_try(retries.last),
+            kind="retrying",
+            subject=name,
+            count=retries.runs,
+            since=retries.since,
+            severity=_warning_if(has_lasted and not lane.pauses),
+            summary=f"{name}: {count(retries.runs, 'run')} retrying for {duration(snapshot.at - retries.since)}",
+            remedy="no try while it is paused" if lane.pauses else upcoming,
+            path=f"runs?retrying=yes&workflow={quote(lane.workflow)}",
+            detail=failed_try(retries.last),
             fails_doctor=retries.longest_ms > _MAX_WAIT_MS,
-        )  # fmt: skip
+        )
     if stopped := lane.stopped:
         yield Incident(
-            "stopped", name, stopped.runs, stopped.since, "critical",
-            f"{name}: {count(stopped.runs, 'run')} stopped for {duration(survey.at - stopped.since)}",
-            "see 'osp inbox'", f"runs/{stopped.run_id}", f"run {stopped.run_id}: {stopped.reason}",
-        )  # fmt: skip
+            kind="stopped",
+            subject=name,
+            count=stopped.runs,
+            since=stopped.since,
+            severity="critical",
+            summary=f"{name}: {count(stopped.runs, 'run')} stopped for {duration(snapshot.at - stopped.since)}",
+            remedy="see 'osp inbox'",
+            path=f"runs/{stopped.run_id}",
+            detail=f"run {stopped.run_id}: {stopped.reason}",
+        )
 
 
-def _pause_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _pause_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each paused queue or workflow."""
-    for pause in pauses_in(survey.queues):
-        lanes, subject = tuple(lane for lane in survey.queues if pause in lane.pauses), f"{pause.kind} {pause.name}"
+    for pause in pauses_in(snapshot.queues):
+        lanes = tuple(lane for lane in snapshot.queues if pause in lane.pauses)
+        subject = f"{pause.kind} {pause.name}"
         is_forgotten = any(max(lane.oldest_wait_ms, lane.oldest_limited_ms) > _FORGOTTEN_PAUSE_MS for lane in lanes)
         yield Incident(
-            "paused", subject, sum(lane.ready + lane.limited for lane in lanes), pause.paused_at,
-            _warning_if(pause.warnings or is_forgotten), f"The {subject} is paused",
-            f"resume it with 'osp {pause.kind} resume {pause.name}'",
-            "workflows" + (f"/{quote(pause.name)}" if pause.kind == "workflow" else ""),
-            "; ".join((with_reason(f"paused by {pause.paused_by}", pause.reason), *pause.warnings)),
-            lanes=lanes, fails_doctor=bool(pause.warnings),
-        )  # fmt: skip
+            kind="paused",
+            subject=subject,
+            count=sum(lane.ready + lane.limited for lane in lanes),
+            since=pause.paused_at,
+            severity=_warning_if(pause.warnings or is_forgotten),
+            summary=f"The {subject} is paused",
+            remedy=f"resume it with 'osp {pause.kind} resume {pause.name}'",
+            path="workflows" + (f"/{quote(pause.name)}" if pause.kind == "workflow" else ""),
+            detail="; ".join((with_reason(f"paused by {pause.paused_by}", pause.reason), *pause.warnings)),
+            lanes=lanes,
+            fails_doctor=bool(pause.warnings),
+        )
 
 
-def _schedule_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
-    """Yield an incident for each schedule that starts no runs. `_explains` relies on its `since` and `fails_doctor`."""
-    for schedule in survey.schedules:
+def _schedule_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
+    """Yield an incident for each schedule that starts no runs.
+
+    `_can_stall_schedule` tells from the incident's `since` and `fails_doctor` what is wrong, so change both together.
+    """
+    for schedule in snapshot.schedules:
         if schedule.warning is not None:
             if schedule.problem:
                 state, detail = split_schedule_problem(schedule.problem)
@@ -399,52 +514,52 @@ def _schedule_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
                 state = "keeps skipping its runs"
                 detail = f"it {schedule.warning}"
             yield Incident(
-                "schedule",
-                schedule.name,
-                max(1, schedule.skipped_in_a_row),
-                schedule.overdue_since,
-                "warning",
-                f"Schedule {schedule.name} {state}",
-                f"see 'osp schedule show {schedule.name}'",
-                f"schedules/{quote(schedule.name)}",
-                detail,
-                (schedule.workflow,),
+                kind="schedule",
+                subject=schedule.name,
+                count=max(1, schedule.skipped_in_a_row),
+                since=schedule.overdue_since,
+                severity="warning",
+                summary=f"Schedule {schedule.name} {state}",
+                remedy=f"see 'osp schedule show {schedule.name}'",
+                path=f"schedules/{quote(schedule.name)}",
+                detail=detail,
+                workflows=(schedule.workflow,),
                 fails_doctor=not schedule.is_blocked,
             )
 
 
-def _failure_count_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _failure_count_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each kind and subject of recent failures, such as the failed runs of a workflow.
 
     The count is the sum of `HealthSnapshot.losses`, the runs that are still stored, and `HealthSnapshot.tallies`, the
     failures that have no row, such as deleted runs.
     """
-    stored_counts = {(tally.kind, tally.subject): tally.times for tally in survey.losses}
-    for tally in merge_tallies(
-        [*survey.losses, *(tally for tally in survey.tallies if tally.kind in _REPORT_BY_TALLY_KIND)]
-    ):
-        (summary, remedy, warning_count), workflow = _REPORT_BY_TALLY_KIND[tally.kind], survey.workflow_of(tally)
+    stored_counts = {(tally.kind, tally.subject): tally.times for tally in snapshot.losses}
+    rowless_tallies = [tally for tally in snapshot.tallies if tally.kind in _REPORT_BY_TALLY_KIND]
+    for tally in merge_tallies([*snapshot.losses, *rowless_tallies]):
+        summary, remedy, warning_count = _REPORT_BY_TALLY_KIND[tally.kind]
+        workflow = snapshot.workflow_of(tally)
         nouns = {"runs": "run", "cleanups": "cleanup", "callbacks": "callback", "deliveries": "delivery"}
         counted_nouns = {plural: count(tally.times, noun, plural) for plural, noun in nouns.items()}
         # Only the kinds that count runs can have deleted ones.
         deleted = tally.times - stored_counts.get((tally.kind, tally.subject), 0) if "{runs}" in summary else 0
         deleted_note = f"{count(deleted, 'run is', 'runs are')} already deleted" if deleted else ""
         reason = tally.reason
-        if tally.kind == "expired" and not any(workflow in worker.workflows for worker in survey.workers or ()):
+        if tally.kind == "expired" and not any(workflow in worker.workflows for worker in snapshot.workers or ()):
             reason = "no running worker serves its queue"
         if tally.kind == "failed" and deleted:
             remedy = "see the workers' logs; a longer keep= lets you retry such runs"
         path = _tally_path(tally, is_stored=(tally.kind, tally.subject) in stored_counts)
         yield Incident(
-            tally.kind,
-            tally.subject,
-            tally.times,
-            to_datetime(tally.first_at),
-            _warning_if(warning_count and tally.times >= warning_count),
-            summary.format(name=tally.subject, **counted_nouns),
-            remedy,
-            path,
-            "; ".join(filter(None, (reason, deleted_note))),
+            kind=tally.kind,
+            subject=tally.subject,
+            count=tally.times,
+            since=to_datetime(tally.first_at),
+            severity=_warning_if(warning_count and tally.times >= warning_count),
+            summary=summary.format(name=tally.subject, **counted_nouns),
+            remedy=remedy,
+            path=path,
+            detail="; ".join(filter(None, (reason, deleted_note))),
             deleted=deleted,
         )
 
@@ -462,23 +577,24 @@ def _tally_path(tally: Tally, *, is_stored: bool) -> str:
     return f"runs?{workflow}" if tally.kind == "callback" else ""
 
 
-def _unanswerable_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _unanswerable_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each workflow with open requests that too few users can answer."""
-    for workflow, shortages in _group_by(survey.shortages, lambda shortage: shortage.workflow).items():
+    for workflow, shortages in _group_by(snapshot.shortages, lambda shortage: shortage.workflow).items():
         # The kind "quorum" means that the request certainly cannot be decided, so those come first. With another kind,
         # people without an account could still answer.
         shortages.sort(key=lambda shortage: (shortage.problem.kind != "quorum", shortage.since))
-        requests, is_certain = sum(shortage.requests for shortage in shortages), shortages[0].problem.kind == "quorum"
+        requests = sum(shortage.requests for shortage in shortages)
+        is_certain = shortages[0].problem.kind == "quorum"
         yield Incident(
-            "unanswerable",
-            workflow,
-            requests,
-            to_datetime(shortages[0].since),
-            _warning_if(is_certain),
-            f"Too few users can answer {count(requests, 'request')} of {workflow}",
-            "add approvers, or use 'osp reassign OLD NEW'",
-            f"requests/{shortages[0].request_id}",
-            "; ".join(f"{shortage.request_id}: {shortage.problem.text}" for shortage in shortages[:_MAX_NAMED]),
+            kind="unanswerable",
+            subject=workflow,
+            count=requests,
+            since=to_datetime(shortages[0].since),
+            severity=_warning_if(is_certain),
+            summary=f"Too few users can answer {count(requests, 'request')} of {workflow}",
+            remedy="add approvers, or use 'osp reassign OLD NEW'",
+            path=f"requests/{shortages[0].request_id}",
+            detail="; ".join(f"{shortage.request_id}: {shortage.problem.text}" for shortage in shortages[:_MAX_NAMED]),
             fails_doctor=is_certain,
         )
 
@@ -486,60 +602,68 @@ def _unanswerable_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
 # ------------------------------------------------------------------------- deliveries
 
 
-def _webhook_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _webhook_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each outgoing webhook that is off, failing or behind, or has abandoned deliveries."""
-    for webhook in survey.webhooks:
-        is_late = webhook.oldest_at is not None and survey.at - webhook.oldest_at > _MAX_DELIVERY_LAG
-        abandoned, fails_doctor = [delivery for delivery in webhook.failed if delivery.next_at is None], True
+    for webhook in snapshot.webhooks:
+        is_late = webhook.oldest_at is not None and snapshot.at - webhook.oldest_at > _MAX_DELIVERY_LAG
+        # A failed delivery without a next try has been abandoned.
+        abandoned = [delivery for delivery in webhook.failed if delivery.next_at is None]
+        is_retrying = len(webhook.failed) > len(abandoned)
+        have_latest_tries_failed = webhook.failing_since is not None
+        fails_doctor = True
         if webhook.off_at is not None:
-            state, detail, remedy = (
-                "is off",
-                webhook.off_reason or "",
-                f"switch it on with 'osp webhook on {webhook.name}'",
-            )
-        # Either the latest tries have all failed, or the webhook is late and a failed delivery is still being retried.
-        elif webhook.failed and (
-            webhook.failing_since is not None or (is_late and len(webhook.failed) > len(abandoned))
-        ):
-            state, detail, remedy = "is failing", webhook.failed[0].problem, "check its endpoint; it is tried again"
+            state = "is off"
+            detail = webhook.off_reason or ""
+            remedy = f"switch it on with 'osp webhook on {webhook.name}'"
+        elif webhook.failed and (have_latest_tries_failed or (is_late and is_retrying)):
+            state = "is failing"
+            detail = webhook.failed[0].problem
+            remedy = "check its endpoint; it is tried again"
         elif is_late:
-            state, detail, remedy = "is behind", "", "start 'osp serve', which sends the messages"
+            state = "is behind"
+            detail = ""
+            remedy = "start 'osp serve', which sends the messages"
         elif abandoned:
-            state, detail, fails_doctor = "has missed messages", abandoned[0].problem, False
+            state = "has missed messages"
+            detail = abandoned[0].problem
             remedy = f"resend them with 'osp webhook replay {webhook.name} --since …'"
+            fails_doctor = False
         else:
             continue
         waiting = (
-            f", and messages have waited for {duration(survey.at - webhook.oldest_at)}" if webhook.oldest_at else ""
+            f", and messages have waited for {duration(snapshot.at - webhook.oldest_at)}" if webhook.oldest_at else ""
         )
         yield Incident(
-            "webhook",
-            webhook.name,
-            webhook.waiting or len(abandoned),
-            webhook.oldest_at,
-            _warning_if(fails_doctor and webhook.oldest_at),
-            f"Webhook {webhook.name} {state}{waiting}",
-            remedy,
-            "settings/webhooks",
-            detail,
+            kind="webhook",
+            subject=webhook.name,
+            count=webhook.waiting or len(abandoned),
+            since=webhook.oldest_at,
+            severity=_warning_if(fails_doctor and webhook.oldest_at),
+            summary=f"Webhook {webhook.name} {state}{waiting}",
+            remedy=remedy,
+            path="settings/webhooks",
+            detail=detail,
             fails_doctor=fails_doctor,
         )
 
 
-def _notification_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
+def _notification_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each channel whose notifications fail, or that no server sends."""
-    for channel, addresses in _group_by(survey.undelivered, lambda address: address.channel).items():
+    for channel, addresses in _group_by(snapshot.undelivered, lambda address: address.channel).items():
         failing = [address for address in addresses if address.problem is not None]
+        remedy = "start 'osp serve' with this channel"
+        if failing:
+            remedy = f"'osp reach {failing[0].owner} --test' tries again"
         yield Incident(
-            "notification",
-            channel,
-            len(addresses),
-            to_datetime(min(address.since for address in addresses)),
-            "warning",
-            f"Notifications by {channel} do not reach {count(len(addresses), 'address', 'addresses')}",
-            f"'osp reach {failing[0].owner} --test' tries again" if failing else "start 'osp serve' with this channel",
-            "settings",
-            "; ".join(f"{address.owner} by {channel}: {address.problem}" for address in failing[:_MAX_NAMED]),
+            kind="notification",
+            subject=channel,
+            count=len(addresses),
+            since=to_datetime(min(address.since for address in addresses)),
+            severity="warning",
+            summary=f"Notifications by {channel} do not reach {count(len(addresses), 'address', 'addresses')}",
+            remedy=remedy,
+            path="settings",
+            detail="; ".join(f"{address.owner} by {channel}: {address.problem}" for address in failing[:_MAX_NAMED]),
             fails_doctor=bool(failing) and channel != PUSH,
         )
 
@@ -547,12 +671,17 @@ def _notification_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
 # --------------------------------------------------------------------------- database
 
 
-def _growing_log_incidents(survey: HealthSnapshot) -> Iterator[Incident]:
-    if survey.held_log_bytes:
+def _growing_log_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
+    if snapshot.held_log_bytes:
         yield Incident(
-            "growing-log", "database", 1, None, "warning",
-            f"SQLite's write-ahead log has grown by {survey.held_log_bytes / 1e6:,.0f} MB during a long read",
-            "end the read transaction, or close its program; never delete the -wal file", "",
-            f"it can fill the disk; {system.OPEN_FILES_TOOL} lists who has the database open, "
+            kind="growing-log",
+            subject="database",
+            count=1,
+            since=None,
+            severity="warning",
+            summary=f"SQLite's write-ahead log has grown by {snapshot.held_log_bytes / 1e6:,.0f} MB during a long read",
+            remedy="end the read transaction, or close its program; never delete the -wal file",
+            path="",
+            detail=f"it can fill the disk; {system.OPEN_FILES_TOOL} lists who has the database open, "
             "such as a database browser or backup",
-        )  # fmt: skip
+        )

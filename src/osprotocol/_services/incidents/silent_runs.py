@@ -26,6 +26,8 @@ _TIMEOUT_KEYS: Final = frozenset(("timeoutMs", "idleTimeoutMs"))
 """The keys that a step's entry in a `STEPS_RUNNING` event has if the step has a timeout."""
 _MAX_SEARCHED_EVENTS: Final = 100
 """How many of a run's newest events are searched for its running steps."""
+_UNKNOWN_STEP: Final = ""
+"""The name of a running step that those events do not reach."""
 _SAMPLED_RUNS: Final = 20
 _USUAL_PERCENTILE: Final = 0.999
 """The percentile of run durations that counts as usual.
@@ -58,35 +60,46 @@ def read_silent_runs(reader: Reader, now: int, worker_ids: Collection[str]) -> l
     """Return the silent runs that the workers with these ids hold. A run without a running step is left out."""
     rows = reader.rows_for_display("silent_runs", (now - SILENT_US,))
     reader.prefetch("last_events", ((key, _MAX_SEARCHED_EVENTS) for key, *_ in rows))
-    # Pair each run with whether each of its running steps has a timeout. The step and its usual duration are filled in
-    # below. An abandoned step's thread still holds the run's slot under a limit, and no timeout will end it.
-    silent = [
-        (
-            SilentRun(run_id, workflow, "", max(recorded_at, saved_at), None, saga=saga),
-            {abandoned_step: False} if abandoned_step else _running_steps(reader, key),
+    # Each run, still without its step and usual duration, is paired with whether each running step has a timeout.
+    runs_with_steps: list[tuple[SilentRun, dict[str, bool]]] = []
+    for key, run_id, workflow, worker, abandoned_step, saga, recorded_at, saved_at in rows:
+        if worker not in worker_ids:
+            continue
+        run = SilentRun(
+            run_id, workflow, step=_UNKNOWN_STEP, since=max(recorded_at, saved_at), usual_us=None, saga=saga
         )
-        for key, run_id, workflow, worker, abandoned_step, saga, recorded_at, saved_at in rows
-        if worker in worker_ids
-    ]
+        # An abandoned step's thread still holds the run's slot under a limit, and no timeout will end it.
+        has_timeout_by_step = {abandoned_step: False} if abandoned_step else _running_steps(reader, key)
+        runs_with_steps.append((run, has_timeout_by_step))
+
     # A task's only step has the task's name, and needs no sample.
-    workflows = sorted({run.workflow for run, steps in silent if set(steps) - {run.workflow}})
-    longest_steps_by_workflow = dict(
-        zip(workflows, reader.read_all(partial(_longest_steps, reader), workflows), strict=True)
-    )
-    usual_run_us, silences = cache(partial(_usual_run_us, reader)), []
-    for run, steps in silent:
+    workflows = sorted({run.workflow for run, steps in runs_with_steps if set(steps) - {run.workflow}})
+    samples = reader.read_all(partial(_longest_steps, reader), workflows)
+    longest_steps_by_workflow = dict(zip(workflows, samples, strict=True))
+    usual_run_us = cache(partial(_usual_run_us, reader))
+
+    silent_runs = []
+    for run, has_timeout_by_step in runs_with_steps:
+        if not has_timeout_by_step:
+            continue
+        longest_us_by_step = longest_steps_by_workflow.get(run.workflow, {})
         # For a step that no sampled run has, use the duration of whole runs.
-        usual_us_by_step = {
-            step: longest_steps_by_workflow.get(run.workflow, {}).get(step, usual_run_us(run.workflow))
-            for step in steps
-        }
-        if usual_us_by_step:
-            # Choose the slowest step, to avoid false alarms. An unknown duration counts as the longest.
-            step, usual_us = max(
-                usual_us_by_step.items(), key=lambda step_and_us: inf if step_and_us[1] is None else step_and_us[1]
-            )
-            silences.append(run._replace(step=step, usual_us=usual_us, has_timeout=all(steps.values())))
-    return silences
+        fallback_us = usual_run_us(run.workflow)
+        usual_us_by_step = {step: longest_us_by_step.get(step, fallback_us) for step in has_timeout_by_step}
+        slowest = _slowest_step(usual_us_by_step)
+        has_timeout = all(has_timeout_by_step.values())
+        silent_runs.append(run._replace(step=slowest, usual_us=usual_us_by_step[slowest], has_timeout=has_timeout))
+    return silent_runs
+
+
+def _slowest_step(usual_us_by_step: dict[str, int | None]) -> str:
+    """Return the step that usually takes longest, to avoid false alarms. An unknown duration counts as the longest."""
+
+    def usual_or_infinite(step: str) -> float:
+        usual_us = usual_us_by_step[step]
+        return inf if usual_us is None else usual_us
+
+    return max(usual_us_by_step, key=usual_or_infinite)
 
 
 def _running_steps(reader: Reader, run_key: int) -> dict[str, bool]:
@@ -94,13 +107,11 @@ def _running_steps(reader: Reader, run_key: int) -> dict[str, bool]:
 
     The events are read newest first, so a step's end is seen before the `STEPS_RUNNING` event that lists the step. The
     search stops at an event after which no earlier step can be running. If `_MAX_SEARCHED_EVENTS` events are not enough
-    to know, the result is one step named "".
+    to know, the result is only `_UNKNOWN_STEP`.
     """
-    events, ended_positions, has_timeout_by_step = (
-        reader.rows_for_display("last_events", (run_key, _MAX_SEARCHED_EVENTS)),
-        set[str](),
-        dict[str, bool](),
-    )
+    events = reader.rows_for_display("last_events", (run_key, _MAX_SEARCHED_EVENTS))
+    ended_positions: set[str] = set()
+    has_timeout_by_step: dict[str, bool] = {}
     for event_type, position, value in events:
         if event_type in STEPS_OVER:
             return has_timeout_by_step
@@ -112,7 +123,10 @@ def _running_steps(reader: Reader, run_key: int) -> dict[str, bool]:
         # A step records its spending while it still runs. Any other event at its position means that it has ended.
         elif event_type != "step.spent":
             ended_positions.add(position)
-    return has_timeout_by_step if has_timeout_by_step or len(events) < _MAX_SEARCHED_EVENTS else {"": False}
+    may_have_older_events = len(events) >= _MAX_SEARCHED_EVENTS
+    if may_have_older_events and not has_timeout_by_step:
+        return {_UNKNOWN_STEP: False}
+    return has_timeout_by_step
 
 
 def _longest_steps(reader: Reader, workflow: str) -> dict[str, int]:
@@ -127,11 +141,10 @@ def _longest_steps(reader: Reader, workflow: str) -> dict[str, int]:
     keys = {(key,) for key, *_ in (*reader.rows_for_display(*newest), *reader.rows_for_display(*completed))}
     reader.prefetch("step_lengths", keys)
     # After sorting, the longest duration of each name comes last, so the dictionary keeps that one.
-    return dict(
-        sorted(
-            (name, duration_us) for key in keys for name, _, duration_us in reader.rows_for_display("step_lengths", key)
-        )
-    )
+    durations = [
+        (name, duration_us) for key in keys for name, _, duration_us in reader.rows_for_display("step_lengths", key)
+    ]
+    return dict(sorted(durations))
 
 
 def _usual_run_us(reader: Reader, workflow: str) -> int | None:
@@ -141,8 +154,9 @@ def _usual_run_us(reader: Reader, workflow: str) -> int | None:
     counters also include the runs that ``keep`` has deleted.
     """
     buckets = read_buckets(reader)
+    # The buckets are numbered from 1, shortest first. Each has its number of runs and their total milliseconds.
     completed_buckets = [
-        buckets.get((workflow, "completed", number + 1), (0, 0)) for number in range(len(DURATION_BOUNDS_S))
+        buckets.get((workflow, "completed", number), (0, 0)) for number in range(1, len(DURATION_BOUNDS_S) + 1)
     ]
     cumulative_counts = list(accumulate(runs for runs, _ in completed_buckets))
     for (runs, total_ms), cumulative_count in zip(completed_buckets, cumulative_counts, strict=True):

@@ -8,7 +8,8 @@ Each call of `work` has three stages:
 
 A *destination* is one address of a user or group in one channel, and a variable called `address` holds its id. A
 *digest* is the content of one message: everything that is due there. `outbox.py` has the rows, the claims and the rate
-limits.
+limits. An *incident* is a problem of the installation, such as a queue without workers (see ``_services/incidents``).
+Its start and end have no rows in the outbox: the dispatcher asks its `IncidentSource` for them.
 """
 
 from __future__ import annotations
@@ -25,7 +26,14 @@ from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._services.background import BackgroundService, RetryLaterError, SendResult
 from osprotocol._services.journal_cursor import Batch, JournalCursor
 from osprotocol._services.notifications import outbox, run_results
-from osprotocol._services.notifications.outbox import Digest, Notification, Pace, Settlement
+from osprotocol._services.notifications.outbox import (
+    NO_REQUEST,
+    RESULT_REVISION,
+    Digest,
+    Notification,
+    Pace,
+    Settlement,
+)
 from osprotocol._services.notifications.problems import IncidentSource
 from osprotocol._services.notifications.recipients import Destination, OpenRequestRow, Recipients
 from osprotocol._store.database import Database
@@ -43,6 +51,8 @@ _ROWS_PER_COMMIT: Final = 100
 """Kept small, so that a commit does not delay runs."""
 _MAX_INCREMENTAL_EVENTS: Final = 10_000
 """After this many events since the last scan, all open requests are read instead of those of the changed runs."""
+_NO_RUN: Final = 0
+"""The run key of an event that belongs to no run. Such an event means that runs were deleted."""
 _SCAN_INTERVAL_US: Final = 60 * US_PER_S
 """The longest time between two scans: users, their groups and absences change without an event."""
 _GRACE_S: Final = 5.0
@@ -160,38 +170,11 @@ class NotificationDispatcher(BackgroundService):
         newest_event = next((event_id for event_id, *_ in reader.rows_for_display("newest_events", (1,))), 0)
         checkpoint: _ScanCheckpoint | None = _ScanCheckpoint(newest_event, recipients.snapshot, reader.server)
         notifications, requests = self._read_changed(reader, recipients)
-        stored_revisions = {(row.request, row.address): row.revision for row in notifications}
-        # The request key 0 stands for the run itself, and never counts as a closed request.
-        new_notifications, open_keys = list[Notification](), {0}
-        delayed_until = cache(partial(outbox.delayed_until, reader))
-        for request in requests:
-            open_keys.add(request.key)
-            try:
-                owners = recipients.owners_to_notify(request.approvers, request.rules)
-            except Exception as error:
-                if is_outage(error):
-                    raise
-                self._errors.report(f"cannot find whom the request in row {request.key} asks", error)
-                # Keep the old checkpoint, so that the next scan reads this request again.
-                checkpoint = self._checkpoint
-                continue
-            destinations = [destination for owner in owners for destination in recipients.destinations_of(owner)]
-            if request.kind == "attention":
-                destinations += recipients.problem_destinations
-            for destination in dict.fromkeys(destinations):
-                # Notify once for each revision of a request, and leave the channels that this process lacks to other
-                # servers.
-                if destination.channel in self._semaphore_by_channel and (
-                    stored_revisions.get((request.key, destination.id), 0) < request.revision
-                ):
-                    due_at = delayed_until(request.run, request.key, now, destination.after_us)
-                    new_notifications.append(
-                        Notification(request.run, request.key, destination.id, request.revision, due_at)
-                    )
-        # A row with revision 0 is a result, which must outlive its request.
-        runs_with_closed_requests = sorted(
-            {row.run for row in notifications if row.revision and row.request not in open_keys}
-        )
+        new_notifications, is_complete = self._find_new(reader, recipients, requests, notifications, now)
+        if not is_complete:
+            # Keep the old checkpoint, so that the next scan reads the skipped requests again.
+            checkpoint = self._checkpoint
+        runs_with_closed_requests = _runs_with_closed_requests(notifications, requests)
         # Rows of closed requests would make their destinations look due. Another scan follows once they are deleted.
         due_at_by_address = {} if runs_with_closed_requests else dict(reader.rows("next_notifications"))
         incident_updates = reader.read_all(partial(self._watch.news_for, reader), recipients.problem_destinations)
@@ -200,42 +183,80 @@ class NotificationDispatcher(BackgroundService):
         due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, with_incidents, now)
         results, has_more = run_results.read_batch(reader, self._journal, recipients, now, self._errors)
         return _ScanResult(
-            new_notifications,
-            runs_with_closed_requests,
-            results,
-            has_more,
-            due,
-            due_at,
-            checkpoint,
-            recipients,
-            with_incidents,
+            new=new_notifications,
+            closed=runs_with_closed_requests,
+            results=results,
+            has_more=has_more,
+            due=due,
+            due_at=due_at,
+            checkpoint=checkpoint,
+            recipients=recipients,
+            with_incidents=with_incidents,
         )
 
-    def _read_changed(self, reader: Reader, recipients: Recipients) -> tuple[list[Notification], list[OpenRequestRow]]:
-        """Return the notifications and open requests of the runs that have changed since the checkpoint.
+    def _find_new(
+        self,
+        reader: Reader,
+        recipients: Recipients,
+        requests: list[OpenRequestRow],
+        stored: list[Notification],
+        now: int,
+    ) -> tuple[list[Notification], bool]:
+        """Return the notifications that the open requests still lack, and whether every request could be checked.
 
-        Those of all runs are returned if there is no valid checkpoint, if there were too many events, or if runs were
-        deleted.
+        A destination is notified once for each revision of a request. `stored` are the rows that the outbox has.
         """
-        checkpoint, query_arguments = self._checkpoint, None
-        if checkpoint is not None and (checkpoint.recipients, checkpoint.server) == (
-            recipients.snapshot,
-            reader.server,
-        ):
-            run_keys = [
-                run_key
-                for (run_key,) in reader.rows("runs_of_events_after", (checkpoint.event, _MAX_INCREMENTAL_EVENTS))
-            ]
-            if (
-                len(run_keys) < _MAX_INCREMENTAL_EVENTS and 0 not in run_keys
-            ):  # an event of no run means that runs were deleted
-                query_arguments = (encode(sorted(set(run_keys))),)
-        if query_arguments is None:
-            notifications, requests = reader.rows("all_notifications"), reader.rows("open_questions")
+        stored_revisions = {(row.request, row.address): row.revision for row in stored}
+        delayed_until = cache(partial(outbox.delayed_until, reader))
+        new_notifications: list[Notification] = []
+        is_complete = True
+        for request in requests:
+            try:
+                owners = recipients.owners_to_notify(request.approvers, request.rules)
+            except Exception as error:
+                if is_outage(error):
+                    raise
+                self._errors.report(f"cannot find whom the request in row {request.key} asks", error)
+                is_complete = False
+                continue
+            destinations = [destination for owner in owners for destination in recipients.destinations_of(owner)]
+            if request.kind == "attention":
+                destinations += recipients.problem_destinations
+            for destination in dict.fromkeys(destinations):
+                if destination.channel not in self._semaphore_by_channel:
+                    continue  # This process lacks the channel, and leaves it to other servers.
+                # Revisions count from 1, so the default is older than any.
+                if stored_revisions.get((request.key, destination.id), 0) < request.revision:
+                    due_at = delayed_until(request.run, request.key, now, destination.after_us)
+                    new_notifications.append(
+                        Notification(request.run, request.key, destination.id, request.revision, due_at)
+                    )
+        return new_notifications, is_complete
+
+    def _read_changed(self, reader: Reader, recipients: Recipients) -> tuple[list[Notification], list[OpenRequestRow]]:
+        """Return the notifications and open requests of the changed runs, or of all runs if those are unknown."""
+        run_keys = self._changed_runs(reader, recipients)
+        if run_keys is None:
+            notifications = reader.rows("all_notifications")
+            requests = reader.rows("open_questions")
         else:
+            query_arguments = (encode(run_keys),)
             notifications = reader.rows("notifications_of_runs", query_arguments)
             requests = reader.rows("open_questions_of_runs", query_arguments)
         return list(map(Notification._make, notifications)), list(map(OpenRequestRow._make, requests))
+
+    def _changed_runs(self, reader: Reader, recipients: Recipients) -> list[int] | None:
+        """Return the keys of the runs that have changed since the checkpoint; None if all runs must be read."""
+        checkpoint = self._checkpoint
+        if checkpoint is None:
+            return None
+        if (checkpoint.recipients, checkpoint.server) != (recipients.snapshot, reader.server):
+            return None
+        rows = reader.rows("runs_of_events_after", (checkpoint.event, _MAX_INCREMENTAL_EVENTS))
+        run_keys = [run_key for (run_key,) in rows]
+        if len(run_keys) >= _MAX_INCREMENTAL_EVENTS or _NO_RUN in run_keys:
+            return None
+        return sorted(set(run_keys))
 
     def _find_due(
         self,
@@ -249,31 +270,31 @@ class NotificationDispatcher(BackgroundService):
         pace_by_address = outbox.pace_by_address(reader.query)
         due, next_scan_at = list[Destination](), now + _SCAN_INTERVAL_US
         for destination in destinations:
-            if destination.id in due_at_by_address and destination.channel in self._semaphore_by_channel:
-                send_at, pace = due_at_by_address[destination.id], pace_by_address.get(destination.id, Pace())
-                has_incident = destination.id in with_incidents
-                send_at = max(
-                    send_at,
-                    outbox.pause_ends_at(
-                        reader.query, destination.id, pace, max(send_at, now), has_incident=has_incident
-                    ),
-                )
-                if send_at <= now:
-                    due.append(destination)
-                else:
-                    next_scan_at = min(next_scan_at, send_at)
+            if destination.id not in due_at_by_address or destination.channel not in self._semaphore_by_channel:
+                continue
+            due_at = due_at_by_address[destination.id]
+            pace = pace_by_address.get(destination.id, Pace())
+            has_incident = destination.id in with_incidents
+            pause_ends_at = outbox.pause_ends_at(
+                reader.query, destination.id, pace, max(due_at, now), has_incident=has_incident
+            )
+            send_at = max(due_at, pause_ends_at)
+            if send_at <= now:
+                due.append(destination)
+            else:
+                next_scan_at = min(next_scan_at, send_at)
         return due, next_scan_at
 
-    async def _store_scan(self, work: _ScanResult) -> bool:
+    async def _store_scan(self, scan: _ScanResult) -> bool:
         """Write the result of a scan to the outbox. Return whether another scan is needed."""
-        for start in range(0, len(work.closed), _ROWS_PER_COMMIT):
-            await self._database.commit(partial(_delete_closed, work.closed[start : start + _ROWS_PER_COMMIT]))
-        for start in range(0, len(work.new), _ROWS_PER_COMMIT):
-            await self._database.commit(partial(_add_notifications, work.new[start : start + _ROWS_PER_COMMIT]))
-        self._checkpoint = work.checkpoint
-        if work.results is not None:
-            await self._database.commit(partial(run_results.store_batch, batch=work.results))
-        return bool(work.closed or work.new or work.has_more or (work.results is not None and work.results.items))
+        for start in range(0, len(scan.closed), _ROWS_PER_COMMIT):
+            await self._database.commit(partial(_delete_closed, scan.closed[start : start + _ROWS_PER_COMMIT]))
+        for start in range(0, len(scan.new), _ROWS_PER_COMMIT):
+            await self._database.commit(partial(_add_notifications, scan.new[start : start + _ROWS_PER_COMMIT]))
+        self._checkpoint = scan.checkpoint
+        if scan.results is not None:
+            await self._database.commit(partial(run_results.store_batch, batch=scan.results))
+        return bool(scan.closed or scan.new or scan.has_more or (scan.results is not None and scan.results.items))
 
     # ---------------------------------------------------------------------- sending
 
@@ -305,7 +326,8 @@ class NotificationDispatcher(BackgroundService):
                 # The message failed, so its notifications stay due. Settle only those that it left out, and those that
                 # have failed for too long.
                 abandoned = outbox.abandoned_settlements(settlements, claimed.pace, database.clock.now())
-                settlements = [*(one for one in settlements if not one.is_sent), *abandoned]
+                left_out = [settlement for settlement in settlements if not settlement.is_sent]
+                settlements = [*left_out, *abandoned]
             elif incident_updates:
                 await self._watch.record_sent(destination, incident_updates)
             await self._settle(destination.id, settlements)
@@ -351,6 +373,14 @@ class NotificationDispatcher(BackgroundService):
         if error is not None:
             self._errors.report("cannot send a notification", error)
         self._database.wake_subscribers()  # more may be due at this destination
+
+
+def _runs_with_closed_requests(notifications: list[Notification], open_requests: list[OpenRequestRow]) -> list[int]:
+    """Return the keys of the runs whose notifications still ask for an answer to a request that has closed."""
+    keys_to_keep = {NO_REQUEST, *(request.key for request in open_requests)}
+    # A result must outlive its request.
+    asking = (row for row in notifications if row.revision != RESULT_REVISION)
+    return sorted({row.run for row in asking if row.request not in keys_to_keep})
 
 
 def _add_notifications(notifications: list[Notification], transaction: Transaction) -> None:

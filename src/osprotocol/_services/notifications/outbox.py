@@ -48,6 +48,10 @@ MAX_LISTED: Final = 10
 """A message names at most this many requests, and as many results and problems."""
 MAX_DIGEST_SIZE: Final = 1_000
 """A digest has at most this many notifications; the rest follow in the next one."""
+NO_REQUEST: Final = 0
+"""The request key of a notification about the run itself."""
+RESULT_REVISION: Final = 0
+"""The revision of a *result*: a notification that a request has closed or a run has ended. Requests count from 1."""
 
 
 class Notification(NamedTuple):
@@ -55,10 +59,9 @@ class Notification(NamedTuple):
 
     Attributes:
         run: the key of the run.
-        request: the key of the request; 0 if the notification is about the run itself.
+        request: the key of the request; `NO_REQUEST` if the notification is about the run itself.
         address: the id of the destination.
-        revision: the revision of the open request, from 1. 0 means a result: the request has closed or the run has
-            ended.
+        revision: the revision of the open request, or `RESULT_REVISION`.
         due_at: when the notification may be sent.
     """
 
@@ -185,8 +188,9 @@ class _DueRow(NamedTuple):
 def _parse_due_row(row: tuple[Any, ...]) -> _DueRow:
     """Parse a row of ``due_notifications``. The request's columns come last, and are NULL if there is no request."""
     own_columns = len(_DueRow._fields) - 1
-    request_key, *_ = request_columns = row[own_columns:]
-    return _DueRow._make((*row[:own_columns], None if request_key is None else RequestState._make(request_columns)))
+    request_columns = row[own_columns:]
+    request = None if request_columns[0] is None else RequestState._make(request_columns)
+    return _DueRow._make((*row[:own_columns], request))
 
 
 def read_pace(fetch: Query, address: str) -> Pace:
@@ -226,27 +230,38 @@ def delayed_until(reader: Reader, run: int, request: int, now: int, delay_us: in
     the request's expiry and escalation, and the timeouts of its run and that run's ancestors. `run` and `request` are
     keys.
     """
-    state, deadlines = reader.load(run) if delay_us else None, list[int | None]()
+    if not delay_us:
+        return now
+    shortest_delay_us = delay_us
+    for deadline in _deadlines_of(reader, run, request):
+        if deadline is None or deadline <= now:
+            continue
+        remaining_us = deadline - now
+        if delay_us > 0.9 * remaining_us:
+            shortest_delay_us = min(shortest_delay_us, max(remaining_us // 2, US_PER_S))
+    return now + shortest_delay_us
+
+
+def _deadlines_of(reader: Reader, run: int, request: int) -> list[int | None]:
+    """Return a request's expiry and escalation, and the timeouts of its run and ancestors; None for each unset one."""
+    deadlines: list[int | None] = []
+    state = reader.load(run)
     while state is not None:
-        matching_requests = [open_request for open_request in state.requests if open_request.key == request]
         with suppress(CorruptDatabaseError):  # a damaged run has no timers
-            deadlines += [
-                timeout_at(state),
-                *(
-                    at
-                    for open_request in matching_requests
-                    for at in (open_request.expires_at, escalates_at(open_request.rules))
-                ),
-            ]
+            deadlines_of_run = [timeout_at(state)]
+            for open_request in state.requests:
+                if open_request.key == request:
+                    deadlines_of_run += [open_request.expires_at, escalates_at(open_request.rules)]
+            deadlines += deadlines_of_run
         state = None if state.parent is None else reader.load(state.parent)
-    shortened_delays = [max((at - now) // 2, US_PER_S) for at in deadlines if at and 0 < 0.9 * (at - now) < delay_us]
-    return now + min([delay_us, *shortened_delays])
+    return deadlines
 
 
 def claim(transaction: Transaction, address: str, *, has_incident: bool = False) -> DestinationClaim | None:
     """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
     # The query ``claim_address`` below succeeds only if `next_at` is still as read here, so only one process wins.
-    pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
+    pace = read_pace(transaction.rows, address)
+    until = transaction.now + CLAIM_US
     is_paused = (
         pause_ends_at(transaction.rows, address, pace, transaction.now, has_incident=has_incident) > transaction.now
     )
@@ -267,43 +282,100 @@ def read_digest(
     reader.require_durable()
     rows = list(map(_parse_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
     # A message names only its first entries, so put the requests that expire soonest first.
-    rows.sort(key=lambda row: (row.request.expires_at if row.request and row.revision else None) or inf)
+    rows.sort(key=_expiry_of)
     requests = {row.request_key: row.request for row in rows if row.request is not None}
     recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)
-    pending, results, settlements = list[PendingRequest](), list[RunResult](), list[Settlement]()
-    problems, may_see = list[OperatorProblem](), partial(recipients.sees, destination.owner)
+    builder = _DigestBuilder(reader, destination, recipients, now, errors)
     for row in rows:
-        request, due_at, was_sent = row.request, None, row.sent_at is not None
-        if destination.wants_problems and (problem := _problem_in(reader, row, destination, len(problems))):
-            is_sent = may_see(row.workflow)
-            problems += [problem._replace(detail=without_hidden_child(problem.detail, may_see))] if is_sent else []
-        elif row.revision == 0:
-            # A closed request may have been opened again.
-            has_ended = row.request_key == 0 or (request is not None and not request.is_open)
-            is_sent = has_ended and may_see(row.workflow)
-            if is_sent:
-                title = RunLabels.parse_or_empty(row.labels).title
-                request = request and _with_edited_payload(reader, request, len(results))
-                results.append(RunResult(row.run_id, row.workflow, title, row.status, request, was_sent))
-        elif request is not None and request.is_open and request.revision == row.revision:
-            # A slot means that the owner can answer now, an instant that others cover for the owner until then, and
-            # None that the owner cannot answer. If the check fails, the initial value repeats it later.
-            slot_or_recheck_at: VoterSlot | int | None = now + MAX_GAP_US
-            with errors.guard(f"cannot find who may answer request {request.id}", unless=is_outage):
-                slot_or_recheck_at = recipients.availability(destination.owner, request, row.workflow)
-            is_sent = isinstance(slot_or_recheck_at, VoterSlot)
-            if isinstance(slot_or_recheck_at, VoterSlot):
-                shown = _with_edited_payload(reader, request, len(pending))
-                pending.append(PendingRequest(shown, row.workflow, slot_or_recheck_at, was_sent))
-                remind_ms = parse_rules(request.rules).remind_ms
-                due_at = None if remind_ms is None else now + remind_ms * US_PER_MS
-            elif slot_or_recheck_at is not None:  # An absence can end early, so check again within `MAX_GAP_US`.
-                due_at = min(slot_or_recheck_at, delayed_until(reader, row.run, request.key, now, MAX_GAP_US))
+        builder.add(row)
+    digest = Digest(
+        destination,
+        person=recipients.name_of(destination.owner),
+        at=now,
+        requests=tuple(builder.requests),
+        results=tuple(builder.results),
+        problems=tuple(builder.problems),
+    )
+    return digest, builder.settlements
+
+
+def _expiry_of(row: _DueRow) -> float:
+    """Return when the open request of a notification expires; infinity for a result, or without a deadline."""
+    if row.request is None or row.revision == RESULT_REVISION:
+        return inf
+    return row.request.expires_at or inf
+
+
+class _DigestBuilder:
+    """Sorts the due rows of one destination into the lists of its digest, and collects their settlements."""
+
+    def __init__(
+        self, reader: Reader, destination: Destination, recipients: Recipients, now: int, errors: ErrorLog
+    ) -> None:
+        self._reader = reader
+        self._destination = destination
+        self._recipients = recipients
+        self._now = now
+        self._errors = errors
+        self._may_see_workflow = partial(recipients.sees, destination.owner)
+        self.requests: list[PendingRequest] = []
+        self.results: list[RunResult] = []
+        self.problems: list[OperatorProblem] = []
+        self.settlements: list[Settlement] = []
+
+    def add(self, row: _DueRow) -> None:
+        """Add a row. An outdated row is ignored, because the next scan of the open requests updates or deletes it."""
+        problem = None
+        if self._destination.wants_problems:
+            problem = _problem_in(self._reader, row, self._destination, len(self.problems))
+        if problem is not None:
+            self._add_problem(row, problem)
+        elif row.revision == RESULT_REVISION:
+            self._add_result(row)
+        elif row.request is not None and row.request.is_open and row.request.revision == row.revision:
+            self._add_request(row, row.request)
+
+    def _add_problem(self, row: _DueRow, problem: OperatorProblem) -> None:
+        is_sent = self._may_see_workflow(row.workflow)
+        if is_sent:
+            self.problems.append(problem._replace(detail=without_hidden_child(problem.detail, self._may_see_workflow)))
+        self._add_settlement(row, is_sent=is_sent)
+
+    def _add_result(self, row: _DueRow) -> None:
+        request = row.request
+        # A closed request may have been opened again.
+        has_ended = row.request_key == NO_REQUEST or (request is not None and not request.is_open)
+        is_sent = has_ended and self._may_see_workflow(row.workflow)
+        if is_sent:
+            title = RunLabels.parse_or_empty(row.labels).title
+            if request is not None:
+                request = _with_edited_payload(self._reader, request, len(self.results))
+            is_reply = row.sent_at is not None
+            self.results.append(RunResult(row.run_id, row.workflow, title, row.status, request, is_reply))
+        self._add_settlement(row, is_sent=is_sent)
+
+    def _add_request(self, row: _DueRow, request: RequestState) -> None:
+        # If the check fails, this initial value repeats it later.
+        availability: VoterSlot | int | None = self._now + MAX_GAP_US
+        with self._errors.guard(f"cannot find who may answer request {request.id}", unless=is_outage):
+            availability = self._recipients.availability(self._destination.owner, request, row.workflow)
+        if availability is None:  # The owner cannot answer.
+            self._add_settlement(row, is_sent=False)
+        elif isinstance(availability, VoterSlot):  # The owner can answer now.
+            shown = _with_edited_payload(self._reader, request, len(self.requests))
+            self.requests.append(PendingRequest(shown, row.workflow, availability, is_reminder=row.sent_at is not None))
+            remind_ms = parse_rules(request.rules).remind_ms
+            remind_at = None if remind_ms is None else self._now + remind_ms * US_PER_MS
+            self._add_settlement(row, is_sent=True, due_again_at=remind_at)
         else:
-            continue  # the next scan of the open requests updates or deletes this row
-        settlements.append(Settlement(row.run, row.request_key, row.revision, row.due_at, due_at, is_sent))
-    person = recipients.name_of(destination.owner)
-    return Digest(destination, person, now, tuple(pending), tuple(results), tuple(problems)), settlements
+            # Others cover for the owner until that instant. An absence can end early, so check within `MAX_GAP_US`.
+            recheck_at = delayed_until(self._reader, row.run, request.key, self._now, MAX_GAP_US)
+            self._add_settlement(row, is_sent=False, due_again_at=min(availability, recheck_at))
+
+    def _add_settlement(self, row: _DueRow, *, is_sent: bool, due_again_at: int | None = None) -> None:
+        self.settlements.append(
+            Settlement(row.run, row.request_key, row.revision, since=row.due_at, due_at=due_again_at, is_sent=is_sent)
+        )
 
 
 def _problem_in(reader: Reader, row: _DueRow, destination: Destination, index: int) -> OperatorProblem | None:
@@ -314,7 +386,7 @@ def _problem_in(reader: Reader, row: _DueRow, destination: Destination, index: i
     title = RunLabels.parse_or_empty(row.labels).title
     request = row.request
     name = f"{row.run_id} of {row.workflow}" if title is None else f"“{title}” of {row.workflow}"
-    if row.request_key == 0 and row.status == "failed":
+    if row.request_key == NO_REQUEST and row.status == "failed":
         return problem_of_failed_run(reader.load(row.run) if index < MAX_LISTED else None, row.run_id, name)
     is_current = request is not None and request.is_open and request.revision == row.revision
     if request is not None and is_current and request.kind == "attention" and destination.owner != EVERYBODY:
@@ -340,7 +412,7 @@ def settle(transaction: Transaction, address: str, settlements: Sequence[Settlem
     """
     for settlement in settlements:
         row_key = settlement.run, settlement.request, address, settlement.revision
-        if settlement.revision == 0:
+        if settlement.revision == RESULT_REVISION:
             transaction.execute("delete_notification", *row_key)
         else:
             transaction.execute(
@@ -372,12 +444,13 @@ def release(
     before = after = claimed.pace
     now = transaction.now
     if problem is not None:
-        failures, since = before.failures + 1, now if before.failing_since is None else before.failing_since
+        failures = before.failures + 1
+        since = now if before.failing_since is None else before.failing_since
         # The pause is the longer of the backoff and `wait_us`. Only the part beyond `wait_us` may be cut short.
         gap = max(backoff_us(failures, random) - wait_us, 0)
         after = Pace(now + wait_us + gap, gap, failures, since, problem)
     elif sent:
-        # The gap doubles for as long as notifications keep coming.
+        # The gap doubles for as long as each message follows the end of the last gap within that gap's length.
         is_busy = not before.failures and now <= before.next_at + before.gap
         gap = min(max(2 * before.gap, MIN_GAP_US), MAX_GAP_US) if is_busy else MIN_GAP_US
         after = Pace(now + gap, gap)

@@ -88,10 +88,12 @@ class WebhookEndpoints:
             InvalidNameError, InvalidOptionError: the name, the URL or an event is invalid.
         """
         check_name(name, "webhook name")
-        patterns, secret = encode(_check_events(events)), new_secret(self._secret_ids)
-        before, skipped_to = await self._find_or_none(name), 0
+        patterns = encode(_check_events(events))
+        secret = new_secret(self._secret_ids)
+        before = await self._find_or_none(name)
         # The stored cursor may lag, because a dispatcher skips unwanted events in memory. Find how far it can move
         # under the old patterns. That may read many events, so it is done outside the transaction.
+        skipped_to = 0
         if before is not None:
             skipped_to, _ = await self._database.read(
                 lambda reader: peek_next_event(reader, before.cursor, before.event_types)
@@ -99,15 +101,27 @@ class WebhookEndpoints:
 
         def put(transaction: Transaction) -> str | None:
             existing = outbox.find_webhook(transaction.rows, name)
-            is_private = (
-                private if private is not None else existing is not None and existing.url == url and existing.private
-            )
+            if private is None:
+                is_private = existing is not None and existing.url == url and existing.private
+            else:
+                is_private = private
             check_url(url, is_private=bool(is_private))
             if existing is None:
-                cursor, now = end_of_journal(transaction), transaction.now
-                # The None and 0 values mean: no previous secret, no failures, no pause, and not switched off.
                 webhook = Webhook(
-                    name, url, patterns, int(is_private), secret, None, None, cursor, 0, None, 0, None, None, now
+                    name=name,
+                    url=url,
+                    events=patterns,
+                    private=int(is_private),
+                    secret=secret,
+                    old_secret=None,
+                    old_until=None,
+                    cursor=end_of_journal(transaction),
+                    failures=0,
+                    failing_since=None,
+                    next_at=0,
+                    off_at=None,
+                    off_reason=None,
+                    created_at=transaction.now,
                 )
                 transaction.execute("add_webhook", *webhook)
             else:

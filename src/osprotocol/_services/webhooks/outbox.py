@@ -123,11 +123,10 @@ def _claim_due_deliveries(transaction: Transaction, webhook: Webhook) -> list[De
         return []
     limit = 1 if webhook.failures >= _OUTAGE_FAILURES else BATCH_SIZE
     due = list(map(Delivery._make, transaction.rows("due_deliveries", webhook.name, now, limit)))
-    claims = [(webhook.name, one.run, one.event, one.tries, now + CLAIM_US) for one in due]
-    return [
-        one._replace(tries=one.tries + 1)
-        for one in compress(due, transaction.try_execute_many("claim_delivery", claims))
-    ]
+    claims = [(webhook.name, delivery.run, delivery.event, delivery.tries, now + CLAIM_US) for delivery in due]
+    # Each statement raises the row's `tries`, but only if that is still as read above.
+    claimed = compress(due, transaction.try_execute_many("claim_delivery", claims))
+    return [delivery._replace(tries=delivery.tries + 1) for delivery in claimed]
 
 
 def _record_results(
@@ -143,38 +142,44 @@ def _record_results(
     - The delivery is exhausted, and has been failing since before the series began, so others were accepted meanwhile:
       the delivery is abandoned.
     - The series is exhausted: the webhook is switched off.
+
+    *Exhausted* means that there were many failures, over at least `RETRY_WINDOW_US`; see `_is_exhausted`.
     """
     name, now = webhook.name, transaction.now
-    failures, failing_since, next_at = webhook.failures, webhook.failing_since, webhook.next_at
+    failures, series_since, paused_until = webhook.failures, webhook.failing_since, webhook.next_at
     delivered = [delivery for delivery, result in results if result.problem is None]
     for delivery in delivered:
         transaction.execute("delete_delivery", name, delivery.run, delivery.event)
-    if delivered and failing_since is not None:
+    if delivered and series_since is not None:
         # The endpoint has recovered, so retry at once what first failed during the series.
-        transaction.execute("hurry_deliveries", name, failing_since, now)
-        failures, failing_since, next_at = 0, None, 0
+        transaction.execute("hurry_deliveries", name, series_since, now)
+        failures, series_since, paused_until = 0, None, 0
     for delivery, result in results:
         if result.problem is None:
             continue
-        # After a success in the same batch, the series starts a microsecond later than this delivery's own failure:
-        # a rejection while others were accepted is not an outage.
-        failures, failing_since = failures + 1, now + bool(delivered) if failing_since is None else failing_since
+        failures += 1
+        if series_since is None:
+            # After a success in the same batch, the series starts a microsecond later than this delivery's own failure,
+            # so that `predates_series` holds: a rejection while others were accepted is not an outage.
+            series_since = now + 1 if delivered else now
         delivery_failing_since = now if delivery.failing_since is None else delivery.failing_since
+        predates_series = delivery_failing_since < series_since
         due_at: int | None = now + max(backoff_us(delivery.tries, random), result.wait_us)
         if result.is_gone:
             switch_off(transaction, name, result.problem)
-        elif delivery_failing_since < failing_since and _is_exhausted(delivery.tries, now - delivery_failing_since):
-            due_at, failures, failing_since = None, 0, None
-        elif _is_exhausted(failures, now - failing_since):
+        elif predates_series and _is_exhausted(delivery.tries, now - delivery_failing_since):
+            due_at = None  # abandons the delivery
+            failures, series_since = 0, None
+        elif _is_exhausted(failures, now - series_since):
             switch_off(transaction, name, _OFF_REASON.format(problem=result.problem))
         row_key = name, delivery.run, delivery.event, delivery.tries
         transaction.execute("fail_delivery", *row_key, delivery_failing_since, due_at, result.problem)
         if failures >= _OUTAGE_FAILURES:
-            next_at = max(next_at, now + _PROBE_INTERVAL_US)
+            paused_until = max(paused_until, now + _PROBE_INTERVAL_US)
         if result.wait_us:  # A requested wait applies to the whole webhook, not only to this delivery.
-            next_at = max(next_at, now + result.wait_us)
-    if (failures, failing_since, next_at) != (webhook.failures, webhook.failing_since, webhook.next_at):
-        transaction.execute("note_failures", name, failures, failing_since, next_at)
+            paused_until = max(paused_until, now + result.wait_us)
+    if (failures, series_since, paused_until) != (webhook.failures, webhook.failing_since, webhook.next_at):
+        transaction.execute("note_failures", name, failures, series_since, paused_until)
         # Delete the abandoned deliveries that have been listed for long enough.
         transaction.execute("forget_deliveries", name, now - WEBHOOK_RETENTION_US)
 
