@@ -29,6 +29,7 @@ from osprotocol.protocol.request import Approval, Request
 T = TypeVar("T")
 
 
+@_compat.methods_moved_from("osprotocol.execution", "Execution")
 class ExecutionRequests:
     """A base class of `Execution`, which implements `_responder` and `_gates` for its run."""
 

@@ -2,12 +2,13 @@
 
 A waiting run replays the code that it was started with, so these *old forms* are never removed. Each keeps its original
 meaning, and emits a `DeprecationWarning` that names the current form. Type checkers see none of them. The rest of the
-package uses this module in four ways:
+package uses this module in five ways:
 
 - `@also_accepts(old_form)` adds an old signature to a function. The old form's first parameter, `today`, is the current
   function.
 - Functions such as `duration_of` and `start_arguments` translate old arguments when called explicitly.
 - `@with_members(OldX)` adds removed methods and properties to a class.
+- `@methods_moved_from(module, class_name)` keeps the names of methods that have moved to a base class.
 - `forward_old_names`, `forward_moved_names` and `_MovedModules` resolve names and modules that have moved.
 
 Every layer has old forms, so this module is below them all. It cannot import them, and looks up what it needs by name
@@ -330,6 +331,21 @@ def pop_connect_settings(workflow: Any, args: tuple[Any, ...], kwargs: dict[str,
 
 
 # -------------------------------------------------------------------- members
+
+
+def methods_moved_from(module: str, class_name: str) -> Callable[[T], T]:
+    """Return a class decorator that lets the class's methods report the module and class where they were released.
+
+    A method can be a step, or the argument of one, and the stored digests of such calls cover both names.
+    """
+
+    def decorate(cls: T) -> T:
+        for method in filter(inspect.isfunction, vars(cls).values()):
+            for function in (method, inspect.unwrap(method)):
+                function.__module__, function.__qualname__ = module, f"{class_name}.{method.__name__}"
+        return cls
+
+    return decorate
 
 
 def with_members(old: type) -> Callable[[T], T]:

@@ -267,7 +267,7 @@ def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
                 return
 
     async def in_turn(graph: Pregel, input: Any, config: Any, **options: Any) -> AsyncGenerator[Any]:
-        """Call the original `astream`, inside a `AgentTurn` (`agents.py`) if the graph is an agent."""
+        """Call the original `astream`, inside an `AgentTurn` (`agents.py`) if the graph is an agent."""
         graph = graph if turn_of(graph) else with_turn(graph, content_of_input(input))
         with turn.ending() if (turn := turn_of(graph)) else nullcontext():
             async with aclosing(stream(graph, input, config, **options)) as source:

@@ -249,7 +249,7 @@ def without_matching(node: Any) -> Any:
 
 
 def _call_graph(_: str, method: Callable[..., Any], graph: Pregel, /, *args: Any, **options: Any) -> Any:
-    """Call a method of a graph on a copy whose nodes match their answers. This is the callback for `intercepting_graphs`."""
+    """Call a method of a graph on a copy whose nodes match their answers. The callback for `intercepting_graphs`."""
     graph = copy.copy(graph)
     graph.nodes = matching_nodes(graph)
     return method(graph, *args, **options)
