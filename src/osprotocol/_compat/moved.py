@@ -212,7 +212,11 @@ NAMES: Final[dict[str, dict[str, str]]] = {
         "missing": "request_wait_text",
         "status_words": "_text.status.status_words",
     },
-    "server.console.summaries.rows": {"Matter": "RowDetail", "matter_of": "row_detail_of"},
+    "server.console.summaries.rows": {
+        "Matter": "RowDetail",
+        "cause_in": "strip_step_prefix",
+        "matter_of": "row_detail_of",
+    },
     "server.console.timelines.cache": {"Histories": "TimelineCache"},
     "server.console.timelines.groups": {
         "ENTRIES": "DEFAULT_ENTRIES",
