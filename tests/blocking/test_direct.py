@@ -91,7 +91,7 @@ def test_an_unused_handle_has_the_result_of_a_run_that_was_deleted_since(engine,
 def test_a_handle_that_is_kept_follows_its_run_without_any_call(engine):
     run = blocking().start(doubled, 2)
     asyncio.run(until(lambda: run._held))
-    assert list(engine.router.listeners) == [run._started[1]._state.key]
+    assert list(engine.router.listeners) == [run._started_run._state.key]
 
 
 def test_a_dropped_handle_does_not_make_the_store_listen(engine, monkeypatch):

@@ -46,6 +46,8 @@ _PAUSE_TIMEOUT_S: Final = BUSY_TIMEOUT_MS / 1_000 + 5
 _CLOSE_TIMEOUT_S: Final = 5.0
 """How long to wait for the clients to close. Giving up loses nothing, since a call returns only once its work is
 stored."""
+_POLL_S: Final = 0.001
+"""How often a wait for threads to become idle, or to end, checks again."""
 _RELEASE_EVERY_S: Final = 1.0
 """How often the loop releases the objects of freed handles. See `BackgroundLoop.clear_when_freed`."""
 
@@ -118,7 +120,9 @@ class _SharedClient:
         """Whether new calls may use the client. False if connecting has failed, or the file was deleted or replaced."""
         if not self.opening.done():
             return True
-        return self.engine is not None and (self.path is None or file_identity(self.path) == self._file_identity)
+        if self.engine is None:
+            return False
+        return self.path is None or file_identity(self.path) == self._file_identity
 
     @property
     def is_in_sqlite(self) -> bool:
@@ -212,36 +216,44 @@ class BackgroundLoop:
         self._freed_owners: list[weakref.ref[Any]] = []
         """The references whose owners were freed, in any thread, and whose lists the loop has yet to empty."""
         self.temporary_uses = 0
-        # Remember which threads exist already, so that `end_if_unused` can wait for all later ones to end.
-        self._is_ending, self._earlier_threads = False, set(sys._current_frames())
-        ready, loop_or_error = held_lock(), list[Any]()
-        unpatched("start_new_thread")(self._run_thread, (ready, loop_or_error))
-        ready.acquire()
-        if isinstance(loop_or_error[0], Exception):
-            raise loop_or_error[0]
-        self.loop: asyncio.AbstractEventLoop = loop_or_error[0]
+        self._is_ending = False
+        self._earlier_threads = set(sys._current_frames())
+        """The ids of the threads that existed before this object. `end_if_unused` waits for all later ones to end."""
+        self.loop: asyncio.AbstractEventLoop = self._start_thread()
 
-    def _run_thread(self, ready: Any, loop_or_error: list[Any]) -> None:
+    def _start_thread(self) -> asyncio.AbstractEventLoop:
+        """Start the background thread, wait until it has created its loop, and return the loop."""
+        ready = held_lock()
+        outcome: list[asyncio.AbstractEventLoop | Exception] = []
+        unpatched("start_new_thread")(self._run_thread, (ready, outcome))
+        ready.acquire()
+        [loop_or_error] = outcome
+        if isinstance(loop_or_error, Exception):
+            raise loop_or_error
+        return loop_or_error
+
+    def _run_thread(self, ready: Any, outcome: list[asyncio.AbstractEventLoop | Exception]) -> None:
         """Create the loop and run it, as the main function of the background thread.
 
-        The loop, or the error from creating it, is appended to `loop_or_error` before `ready` is released.
+        The loop, or the error from creating it, is appended to `outcome` before the lock `ready` is released.
         """
         self.thread_id = threading.get_ident()
         try:
             # Create the loop in this thread, because under gevent a selector belongs to the thread that created it.
-            loop_or_error.append(_new_loop())
+            loop = _new_loop()
+            outcome.append(loop)
         except Exception as error:  # noqa: BLE001 - it is raised in the caller
-            loop_or_error.append(error)
+            outcome.append(error)
             return
         finally:
             ready.release()
         # Keep the loop's timers in real time, even if a test freezes the clock.
-        keep_ticking(loop_or_error[0])
+        keep_ticking(loop)
         while not self._is_ending:
             # A callback may raise these, which stops the loop. Restart it, because other callers need it.
             with suppress(SystemExit, KeyboardInterrupt):
-                loop_or_error[0].run_forever()
-        loop_or_error[0].close()
+                loop.run_forever()
+        loop.close()
 
     @asynccontextmanager
     async def client(self, target: Target) -> AsyncIterator[Client]:
@@ -251,14 +263,7 @@ class BackgroundLoop:
         """
         shared = self._shared_by_target.get(target)
         if shared is None or not shared.is_usable:
-            shared = _SharedClient(target, self._release_freed)
-            self._shared_by_target = {target: shared} | {
-                other_target: other_shared
-                for other_target, other_shared in self._shared_by_target.items()
-                if other_shared.use_count and other_target != target
-            }
-            self._close_unused()
-            self._unclosed.add(shared)
+            shared = self._add_client(target)
         shared.use_count += 1
         try:
             if shared.direct is not None and shared.direct.new_handles is not None:
@@ -270,10 +275,26 @@ class BackgroundLoop:
             shared.use_count -= 1
             self._close_unused()
 
+    def _add_client(self, target: Target) -> _SharedClient:
+        """Create the client that new calls to `target` get, and begin to close all clients that no call is using."""
+        shared = _SharedClient(target, self._release_freed)
+        busy_others = {
+            other_target: other_shared
+            for other_target, other_shared in self._shared_by_target.items()
+            if other_shared.use_count and other_target != target
+        }
+        self._shared_by_target = {target: shared} | busy_others
+        self._close_unused()
+        self._unclosed.add(shared)
+        return shared
+
     def direct(self, target: Target) -> DirectStarter | None:
         """Return the fast path that bypasses the loop for a target, or None if the caller must go through the loop."""
         shared = self._shared_by_target.get(target)
-        return None if shared is None or is_greenlet() or self.is_own_thread() else shared.direct
+        # The fast path blocks the calling thread, which would stop its other greenlets, or the loop itself.
+        if shared is None or is_greenlet() or self.is_own_thread():
+            return None
+        return shared.direct
 
     def is_own_thread(self) -> bool:
         """Return whether the calling thread is the loop's or the one that commits direct starts.
@@ -288,6 +309,9 @@ class BackgroundLoop:
 
     def clear_when_freed(self, held: list[Any], owner: object) -> None:
         """Empty the list `held` on the loop after `owner` has been freed, like `Route.clear_when_freed`.
+
+        The owner is a blocking handle, which any thread may free. The list has its async handle, which must be freed on
+        the loop.
 
         This uses no finalizer, because Python drops an exception that a signal handler raises inside one. The callback
         of the weak reference is `list.append`, which runs no Python code, and the loop polls that list.
@@ -331,7 +355,7 @@ class BackgroundLoop:
         closed = held_lock()
 
         async def close_all() -> None:
-            chosen = [shared for shared in self._unclosed if only in (None, shared.target)]
+            chosen = [shared for shared in self._unclosed if only is None or shared.target == only]
             self._shared_by_target = {
                 target: shared for target, shared in self._shared_by_target.items() if shared not in chosen
             }
@@ -353,10 +377,11 @@ class BackgroundLoop:
         self.close()
         self._is_ending = True
         self.loop.call_soon_threadsafe(self.loop.stop)
-        deadline, never_released = monotonic_s() + _CLOSE_TIMEOUT_S, held_lock()
+        deadline = monotonic_s() + _CLOSE_TIMEOUT_S
+        never_released = held_lock()
         while not self._earlier_threads.issuperset(sys._current_frames()) and monotonic_s() < deadline:
             # This is a sleep that gevent cannot turn into a switch to another greenlet.
-            never_released.acquire(timeout=0.001)
+            never_released.acquire(timeout=_POLL_S)
         return True
 
     def pause(self) -> Any:
@@ -367,17 +392,21 @@ class BackgroundLoop:
         paused, resumed = held_lock(), held_lock()
 
         def stop_when_idle() -> None:
-            # If `resumed` was already released, the caller has given up waiting, so stop checking.
-            if resumed.locked() and (self._closing or any(shared.is_in_sqlite for shared in self._unclosed)):
-                self.loop.call_later(0.001, stop_when_idle)
+            is_caller_waiting = resumed.locked()  # The caller releases it after the fork, even if it gave up waiting.
+            if is_caller_waiting and self._may_hold_locks():
+                self.loop.call_later(_POLL_S, stop_when_idle)
             else:
                 paused.release()
-                resumed.acquire()
+                resumed.acquire()  # This blocks the loop's thread until the fork is over.
 
         if threading.get_ident() != self.thread_id:
             self.loop.call_soon_threadsafe(stop_when_idle, context=Context())
             paused.acquire(timeout=_PAUSE_TIMEOUT_S)
         return resumed
+
+    def _may_hold_locks(self) -> bool:
+        """Return whether a client is closing or inside SQLite, so that a fork must wait."""
+        return bool(self._closing) or any(shared.is_in_sqlite for shared in self._unclosed)
 
     def halt(self) -> None:
         """Block the thread forever, between two callbacks of the loop, where it is in none of gevent's greenlets.
@@ -416,6 +445,7 @@ def background() -> BackgroundLoop:
     check_for_fork()
     if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
         with _backgrounds_lock:
+            # Check again, since another thread may have started a loop in the meantime.
             if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
                 _backgrounds.append(BackgroundLoop())
     return _backgrounds[-1]

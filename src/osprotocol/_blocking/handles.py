@@ -50,8 +50,10 @@ class BlockingExecution(ExecutionMirror[R_co]):
         self._is_committed = False
         """Whether the run is known to have been stored. If so, a missing run was deleted; if not, it is still
         uncommitted."""
-        self._started: tuple[DirectStarter, StartedRun] | None = None
-        """Set by `starts.py` if the fast path in `direct.py` has started the run: the starter, and what it returned."""
+        self._starter: DirectStarter | None = None
+        """The fast path (see `direct.py`) that has started the run; None if it has not. `starts.py` sets it."""
+        self._started_run: StartedRun | None = None
+        """What `_starter` returned for the run. `starts.py` sets both together."""
         self._error: Exception | None = None
         """Set by `django/transactions.py` if a start that waited for a commit has failed. Using the handle then raises
         it."""
@@ -70,7 +72,8 @@ class BlockingExecution(ExecutionMirror[R_co]):
     def _hold(self, execution: Execution[Any]) -> None:
         """Make `execution` the async handle behind this object. Call this on the loop."""
         self._held.clear()
-        self._held, self._is_committed = [execution], True
+        self._held = [execution]
+        self._is_committed = True
         self._bound_route.clear_when_freed(self._held, self)
 
     @property
@@ -82,8 +85,8 @@ class BlockingExecution(ExecutionMirror[R_co]):
         if self._error is not None:
             raise self._error
         try:
-            if self._started is not None and not self._held:
-                attached = await self._started[1].attach(engine_of(client), self._workflow)
+            if self._started_run is not None and not self._held:
+                attached = await self._started_run.attach(engine_of(client), self._workflow)
                 # Check `_held` again, since another call may have set it during the await.
                 if attached is not None and not self._held:
                     self._hold(attached)
@@ -127,12 +130,13 @@ class BlockingExecution(ExecutionMirror[R_co]):
             RunCancelledError: the run was cancelled.
             UncommittedRunError: the run was started in a transaction that is not committed.
         """
-        remaining_s = timeout_s = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+        timeout_s = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+        remaining_s = timeout_s
         # Try the fast path first, which may get a quick result without the event loop.
-        if self._started is not None and self._workflow is not None:
-            direct, started = self._started
+        started = self._started_run
+        if started is not None and self._workflow is not None:
             # After a fork or a close, the route has another starter, and the old connections must not be used.
-            if self._bound_route.direct() is direct and not self._held:
+            if self._bound_route.direct() is self._starter and not self._held:
                 began_s = monotonic_s()
                 started.wait_briefly(timeout_s)
                 remaining_s = None if timeout_s is None else timeout_s - (monotonic_s() - began_s)
@@ -141,9 +145,10 @@ class BlockingExecution(ExecutionMirror[R_co]):
                     output: R_co = self._workflow.output.load(started.result)
                 return output
 
-        async def result(client: Client) -> R_co:
+        async def result_on_loop(client: Client) -> R_co:
             execution = await self._source(client)
             if timeout is not None:
+                # While a caller awaits the result, a failure of the run is logged at INFO instead of ERROR.
                 notices = engine_of(client).notices
                 notices.await_result(self._id)
                 if not (status := await execution.wait(remaining_s)).is_final:
@@ -152,7 +157,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
                     raise TimeoutError(f"run {self._id} is still {status.value} after {timeout_s:g} s{advice}")
             return await execution.result
 
-        return self._bound_route.call(result, waits=True)
+        return self._bound_route.call(result_on_loop, waits=True)
 
     def attend(self, ask: Callable[[BlockingRequest], object]) -> RunStatus:
         """Call `ask` in this thread for each open request, until the run ends. See `Execution.attend`.
@@ -265,7 +270,7 @@ class BlockingListing(Generic[T]):
         self._route = route
         self._make_listing = make
         self.items: tuple[T, ...]
-        self.items, self.next_cursor = self._read(None)
+        self.items, self.next_cursor = self._read(cursor=None)
 
     def _read(self, cursor: str | None) -> tuple[tuple[T, ...], str | None]:
         """Return the items of the page at `cursor` and the cursor of the next page. None reads the first page."""

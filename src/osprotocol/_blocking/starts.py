@@ -44,7 +44,7 @@ class StartBatch:
         return replace(self, options=replace(self.options, **changes))
 
     def store(self) -> Handles:
-        """The hook that stores all starts except detached ones. The Django app replaces it to follow ``atomic()``."""
+        """Store the runs at once, and return their handles. This is the default of the module's hook `store`."""
         # A plain (sync) callback blocks the test client's loop, and a test client has no second connection. So the
         # start cannot be awaited, only queued.
         if (
@@ -55,11 +55,14 @@ class StartBatch:
         ):
             return [self._queue_on_test_client(connected_client.engine)]
         # Try the fast path of `direct.py` for a single start. If it declines, go through the event loop.
-        run, direct = self.runs[0], None if self.is_many else self.route.direct()
+        run = self.runs[0]
+        direct = None if self.is_many else self.route.direct()
         if direct is not None and (started := direct.start(run.workflow, run._data, self.options)) is not None:
             handle = BlockingExecution(self.route, started.id, run.workflow)
-            handle._started, handle._is_committed = (direct, started), True
-            if direct.new_handles is not None:
+            handle._starter = direct
+            handle._started_run = started
+            handle._is_committed = True
+            if direct.new_handles is not None:  # It makes the handle follow its run later; see `new_handles.py`.
                 direct.new_handles.add(handle)
             return [handle]
         return self.route.call(self._store_many if self.is_many else self._store_one)

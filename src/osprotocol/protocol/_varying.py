@@ -14,38 +14,83 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+# The patterns up to `_CANDIDATE` are its pieces. It is verbose, so a space matches only as "[ ]". Three rules hold:
+# - Each alternative begins only at the start of a word, or at a quote, so that a search takes linear time. That is the
+#   purpose of the leading "(?<!...)".
+# - For the same reason, most repetitions never give back what they have matched: "++" and "*+" are possessive.
+# - Repeated groups are atomic, "(?>...)", not possessive: Debian 12's Python 3.11.2 matches a possessive group wrongly.
 _TWO_PART_SUFFIX = r"(?:com?|org|net|ac|gov)\.[a-z]{2}"
 """A two-part ending of a domain, such as ``co.uk``."""
 _END_OF_HOST = r"(?![\w-]|\.\w)"
-_LABELS = rf"[\w-]++(?:\.[\w-]++){{0,4}}?(?!\.{_TWO_PART_SUFFIX}{_END_OF_HOST})"
+_LABELS = rf"""
+    [\w-]++ (?:\.[\w-]++){{0,4}}?               # as few labels as possible
+    (?!\.{_TWO_PART_SUFFIX}{_END_OF_HOST})      # unless only a two-part ending is left
+"""
 """One to five dot-separated labels of a host name. It never ends at the domain itself, as in ``example.co.uk``."""
+_AFTER_HOST_CUE = r"""(?:
+      (?<=://) | (?<=@)
+    | (?<=host=') | (?<=host[ =]) | (?<=host:[ ]) | (?<=host[ ]name[ ]")
+    | (?<=resolve[ ]) | (?<=resolve[ ]')
+)"""
+"""The position after a text that announces a host name."""
+_ANY_DOMAIN = rf"\.[a-z][\w-]*+ \. (?:{_TWO_PART_SUFFIX} | [a-z]{{2,}}+) {_END_OF_HOST}"
+"""The rest of a host name, such as ``.example.dev``."""
+_COMMON_DOMAIN = rf"\.[a-z][\w-]*+ \. (?:{_TWO_PART_SUFFIX} | com | net | org | io) {_END_OF_HOST}"
 _SUBDOMAIN = rf"""(?<![\w.-])(?:
-      (?:(?<=://)|(?<=@)|(?<=host=')|(?<=host[ =])|(?<=host:[ ])|(?<=host[ ]name[ ]")|(?<=resolve[ ])|(?<=resolve[ ]'))
-      {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_TWO_PART_SUFFIX}|[a-z]{{2,}}+){_END_OF_HOST})
-    | {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_TWO_PART_SUFFIX}|com|net|org|io){_END_OF_HOST})
+      {_AFTER_HOST_CUE} {_LABELS} (?={_ANY_DOMAIN})
+    | {_LABELS} (?={_COMMON_DOMAIN})
 )"""
 """The labels before a domain, such as ``acme`` in ``acme.example.com``. Many services have one for each customer.
 
 A host must not be confused with a dotted name in code. So it must either follow a cue such as ``://`` or ``host=`` (the
 first alternative), or have a common ending such as ``.com`` (the second).
 """
-# Each alternative begins only at the start of a word, or at a quote, so that a search takes linear time.
-# Repeated groups are atomic, not possessive: Debian 12's Python 3.11.2 matches a possessive group wrongly.
-_UNQUOTED = r"""
-      (?<![\w+.-])[a-z][a-z0-9+.-]*+://(?P<host>[^\s/?\#'"<>]*+)(?P<resource>(?:[^\s'"<>]*[^\s'"<>.,;:)\]])?)
-    | (?<=\)=\()[^()]*+(?=\))                                            # PostgreSQL: Key (name)=(ann)
-    | (?<![\w.+-])[\w.+-]++@[\w-]++(?>(?:\.[\w-]++)*)                    # a mail address
-    | (?<![\w./\\~:-])(?:[A-Za-z]:\\|(?:~|\.{1,2})?/(?=\w))[^\s'"<>,;:)\]]*+     # an absolute path
-    | (?<![\w./-])(?>(?:[\w.-]++/)+)[\w-]++(?>(?:\.\w++)+)               # a relative path of a file
-    | (?<![\w-])[0-9a-fA-F]{8}-(?:[0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}\b
-    | (?<![\w:])(?=[0-9a-f:]{0,39}::|(?:[0-9a-f]{1,4}:){5})(?:[0-9a-f]{0,4}:){2,7}[0-9a-f]{1,4}\b    # IPv6, MAC
-    | (?<!\w)[a-z]{2,8}_(?=[a-z]*+[A-Z])[A-Za-z]{10,}+(?!\w)             # an id that happens to have no digit
-    | (?P<number>(?<!\w)[^\W\d]*+\d\w*(?:[.,:]\d\w*)*)                   # or a word with a digit
+_URL = r"""
+    (?<![\w+.-]) [a-z][a-z0-9+.-]*+ ://                 # the scheme
+    (?P<host> [^\s/?\#'"<>]*+ )
+    (?P<resource> (?:[^\s'"<>]* [^\s'"<>.,;:)\]])? )    # the rest, without the punctuation of the sentence
 """
-"""Data outside quotes. The first alternative is a URL, and the one that begins with eight hex digits is a UUID."""
-_QUOTED = r"""(?P<quoted>(?<![\w'])b?'(?>(?:[^'\\]|\\.|'(?=\w)){0,300})'
-    | (?<!\w)"(?>(?:[^"\\]|\\.){0,300})" | “[^”]{0,300}+”)"""
-"""A text of at most 300 characters in single, double or curly quotes. An apostrophe in a word does not end it."""
+_POSTGRES_KEY_VALUE = r"(?<=\)=\() [^()]*+ (?=\))"
+"""The ``ann`` in PostgreSQL's ``Key (name)=(ann)``."""
+_MAIL_ADDRESS = r"(?<![\w.+-]) [\w.+-]++ @ [\w-]++ (?>(?:\.[\w-]++)*)"
+_ABSOLUTE_PATH = r"""
+    (?<![\w./\\~:-])
+    (?: [A-Za-z]:\\                 # a drive of Windows
+      | (?:~|\.{1,2})? / (?=\w)     # or /, ~/, ./ or ../
+    )
+    [^\s'"<>,;:)\]]*+
+"""
+_RELATIVE_FILE_PATH = r"""
+    (?<![\w./-])
+    (?>(?:[\w.-]++/)+)              # at least one directory
+    [\w-]++ (?>(?:\.\w++)+)         # a name with an extension
+"""
+_UUID = r"(?<![\w-]) [0-9a-fA-F]{8}- (?:[0-9a-fA-F]{4}-){3} [0-9a-fA-F]{12} \b"
+_IPV6_OR_MAC_ADDRESS = r"""
+    (?<![\w:])
+    (?= [0-9a-f:]{0,39}:: | (?:[0-9a-f]{1,4}:){5} )     # has "::" or five colons, unlike a time of day
+    (?:[0-9a-f]{0,4}:){2,7} [0-9a-f]{1,4} \b
+"""
+_ID_WITHOUT_DIGIT = r"""
+    (?<!\w) [a-z]{2,8}_             # a prefix such as cus_
+    (?=[a-z]*+[A-Z])                # a capital follows, unlike in snake_case
+    [A-Za-z]{10,}+ (?!\w)
+"""
+_WORD_WITH_DIGIT = r"""(?P<number>
+    (?<!\w) [^\W\d]*+ \d \w*        # letters up to the first digit, and the rest of the word
+    (?:[.,:]\d\w*)*                 # further groups, as in 1,250.50 or 12:30
+)"""
+_UNQUOTED = f"""
+      {_URL} | {_POSTGRES_KEY_VALUE} | {_MAIL_ADDRESS} | {_ABSOLUTE_PATH} | {_RELATIVE_FILE_PATH}
+    | {_UUID} | {_IPV6_OR_MAC_ADDRESS} | {_ID_WITHOUT_DIGIT} | {_WORD_WITH_DIGIT}
+"""
+"""Data outside quotes. The first alternative that matches wins."""
+_QUOTED = r"""(?P<quoted>
+      (?<![\w']) b? ' (?>(?: [^'\\] | \\. | '(?=\w) ){0,300}) '     # an apostrophe in a word does not end the text
+    | (?<!\w) " (?>(?: [^"\\] | \\. ){0,300}) "
+    | “ [^”]{0,300}+ ”
+)"""
+"""A text of at most 300 characters in single, double or curly quotes."""
 _NO_PLAIN_WORD = r"(?<!\w)(?![a-zA-Z]*+[ ])"
 """Skips positions inside a word, and plain words before a space, so that most positions try no alternative."""
 _CANDIDATE = re.compile(f"{_NO_PLAIN_WORD}(?:{_QUOTED}|{_SUBDOMAIN}|{_UNQUOTED})", re.VERBOSE)
@@ -64,8 +109,14 @@ _BEFORE_STATUS = re.compile(r"""(?i)\b(?:http\S*|status|status.code|code|error)[
 _AFTER_STATUS = re.compile(r" (?:for url|Client Error|Bad Request|Unauthorized|Forbidden|Not Found|Conflict|Too Many)")
 _CLIENT_ERROR = re.compile(r"4\d\d")
 """A 4xx status. Each has its own cause, whereas one outage produces several different 5xx statuses."""
-_SENTENCE = re.compile(r"[1-5]\d\d [A-Z]|[{\[]|.*? [a-z]+ [a-z]+")
-"""The start of a quoted text that is a message itself: a status line, JSON, or prose of three or more words."""
+_SENTENCE = re.compile(
+    r"""(?x)
+      [1-5]\d\d [ ] [A-Z]           # a status line
+    | [{\[]                         # JSON
+    | .*? [ ][a-z]+ [ ][a-z]+       # prose of three or more words
+    """
+)
+"""The start of a quoted text that is a message itself."""
 _NAME_IN_CODE = re.compile(r"[a-z_]+|[a-z]+(?:[A-Z][a-z]+)+|[A-Z_]{4,}")
 """An identifier in snake_case, camelCase or capitals."""
 _BUG_EXCEPTION = re.compile(r"\b(?:Attribute|Name|Type|Import|ModuleNotFound|UnboundLocal)Error\b")
@@ -80,11 +131,13 @@ def split_varying(text: str, error_type: str) -> list[str]:
     ``order 17 not found`` becomes ``["order ", "17", " not found"]``. The first and last parts are stable, and may be
     empty. `error_type` is the class name of the exception.
     """
-    parts, end = list[str](), 0
-    for start, stop in _varying_spans(text, 0, len(text), f"{error_type} {text[:200]}"):
-        parts += text[end:start], text[start:stop]
-        end = stop
-    return [*parts, text[end:]]
+    heading = f"{error_type} {text[:200]}"
+    parts: list[str] = []
+    stable_start = 0
+    for varying_start, varying_end in _varying_spans(text, 0, len(text), heading):
+        parts += [text[stable_start:varying_start], text[varying_start:varying_end]]
+        stable_start = varying_end
+    return [*parts, text[stable_start:]]
 
 
 def _varying_spans(text: str, start: int, end: int, heading: str) -> Iterator[tuple[int, int]]:
@@ -95,17 +148,20 @@ def _varying_spans(text: str, start: int, end: int, heading: str) -> Iterator[tu
     """
     for match in _CANDIDATE.finditer(text, start, end):
         if match["quoted"] is not None:
-            # The span within the quotes. A bytes literal begins with two characters.
-            inside = match.start() + (2 if match[0][0] == "b" else 1), match.end() - 1
-            if _identifies_cause(text, match, text[inside[0] : inside[1]], heading):
+            opening_length = 2 if match[0].startswith("b'") else 1
+            content_start = match.start() + opening_length
+            content_end = match.end() - 1
+            if _identifies_cause(text, match, text[content_start:content_end], heading):
                 # The quoted text is stable as a whole, but may contain data.
-                yield from _varying_spans(text, *inside, heading)
+                yield from _varying_spans(text, content_start, content_end, heading)
             else:
                 yield match.span()
         elif match["host"] is not None:  # A URL. Its path varies, but another domain is another cause.
             yield from _varying_spans(text, *match.span("host"), heading)
             yield match.span("resource")
-        elif match["number"] is None or not _is_client_error(text, match):
+        elif match["number"] is not None and _is_client_error(text, match):
+            continue  # The status identifies the cause.
+        else:
             yield match.span()
 
 
@@ -113,7 +169,7 @@ def _identifies_cause(text: str, match: re.Match[str], content: str, heading: st
     """Return whether a quoted text identifies the cause, as opposed to being data. `content` lacks the quotes."""
     if "://" in content or _SENTENCE.match(content) or _BEFORE_STABLE_QUOTE.search(_text_before(text, match)):
         return True
-    if text[match.end() : match.end() + 1] == ":" and "{" in text[: match.start()]:
+    if text.startswith(":", match.end()) and "{" in text[: match.start()]:
         return True  # It is the name of a field in JSON.
     # A missing key such as 'price' is probably written in the code, whereas 'A-17' is data.
     if "KeyError" in heading:

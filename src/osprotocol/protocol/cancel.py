@@ -4,6 +4,11 @@ The time limit of the cleanup defaults to ten seconds, but that default differs 
 the default do the retry delays of cleanup steps not count. Most of the code here preserves that difference through
 copies, pickles and JSON. A timeout that the user has set is called the `Cancel`'s *own* timeout.
 
+    written as                             `has_own_timeout`    in JSON
+    Cancel()                               False                10000
+    Cancel(graceful_timeout_ms=10_000)     True                 10000 and "hasOwnTimeout"
+    Cancel(graceful_timeout_ms=5_000)      True                 5000
+
 `_options.py` explains how option classes are validated, and why they have two docstrings.
 """
 
@@ -20,9 +25,10 @@ from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, dura
 _DEFAULT_TIMEOUT_MS: Final = int("10000")
 """The default time limit of the cleanup, which also serves as a sentinel.
 
-``int("10000")`` creates an object that is not identical to any literal, so ``is`` distinguishes the default from a
-10000 that the user has written. A `Cancel` without its own timeout holds this very object, so `dataclasses.replace` and
-`asdict` pass it on as the default.
+Only identity tells the first two cases in the table above apart. ``int("10000")`` creates an object that is not
+identical to any literal, so do not simplify it. None cannot be the sentinel, because users and stored JSON read the
+field as a number. A `Cancel` without its own timeout holds this very object, so `dataclasses.replace` and `asdict` pass
+it on as the default.
 """
 _OWN_TIMEOUT: Final = "hasOwnTimeout"
 """The name of `Cancel.has_own_timeout` in JSON, and of the feature by which a server announces that it accepts it."""
@@ -85,17 +91,21 @@ class Cancel(Options):
             has_own_timeout: True treats the default `graceful_timeout_ms` as if you had passed it, so that retry delays
                 count. You do not need it if you pass `graceful_timeout_ms`.
         """
+        was_timeout_passed = graceful_timeout_ms is not _DEFAULT_TIMEOUT_MS  # by identity: an equal number counts
         super().__init__(
             reason=reason,
             graceful=graceful,
             graceful_timeout_ms=duration_ms(graceful_timeout_ms, "Cancel.graceful_timeout_ms"),
             before_cancel=before_cancel,
             after_cancel=after_cancel,
-            has_own_timeout=has_own_timeout or graceful_timeout_ms is not _DEFAULT_TIMEOUT_MS,
+            has_own_timeout=has_own_timeout or was_timeout_passed,
         )
 
     def __post_init__(self, has_own_timeout: bool) -> None:
-        """Set `has_own_timeout`, which is also true for any limit other than the default."""
+        """Set `has_own_timeout`, which is also true for any limit other than the default.
+
+        This runs for every new `Cancel`, also one from JSON or a pickle. It writes to `vars`, as the class is frozen.
+        """
         is_default = not has_own_timeout and self.graceful_timeout_ms == _DEFAULT_TIMEOUT_MS
         vars(self)["has_own_timeout"] = not is_default
         if is_default:

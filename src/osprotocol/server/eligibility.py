@@ -60,6 +60,20 @@ class InboxFilter(NamedTuple):
 _UNFILTERED = InboxFilter()
 
 
+class _Inbox(NamedTuple):
+    """The open requests of the inbox. Both lists have the most urgent request first.
+
+    Attributes:
+        own_requests: the requests that the user may answer.
+        all_requests: all requests that the user can see.
+        has_more: whether more requests exist than were read.
+    """
+
+    own_requests: list[Request]
+    all_requests: list[Request]
+    has_more: bool
+
+
 async def voter_slot_or_denial(state: ScopedState, request: Request) -> VoterSlot | str:
     """Return the voter slot in which the user may answer a request now, or a sentence that says why they may not.
 
@@ -117,11 +131,13 @@ async def answerable(state: ScopedState, open_requests: list[Request]) -> list[R
         return []
     request_filter = RequestFilter(person=state.principal.name, run_id=open_requests[0].run_id)
     own_requests = list((await state.engine.requests(request_filter, limits.PAGE_SIZE, None)).items)
-    user, may = identity(state.principal.name), state.principal.may
-    return own_requests or [
+    if own_requests:
+        return own_requests
+    user = identity(state.principal.name)  # the form in which names are compared
+    return [
         request
         for request in open_requests
-        if user in map(identity, request.started_by) and may(permission_to_answer(request.kind))
+        if user in map(identity, request.started_by) and state.principal.may(permission_to_answer(request.kind))
     ]
 
 
@@ -142,22 +158,18 @@ def urgency_key(request: Request) -> tuple[bool, datetime, datetime]:
     return request.expires_at is None, request.expires_at or request.opened_at, request.opened_at
 
 
-async def inbox_requests(state: ScopedState, inbox_filter: InboxFilter) -> tuple[list[Request], list[Request], bool]:
-    """Return the contents of the inbox.
-
-    Returns:
-        The open requests that the user may answer, all open requests that the user can see, and whether more exist than
-        were read. Both lists have the most urgent request first.
-    """
-    # None selects the requests for everyone.
-    all_requests, has_more = await oldest_requests(state, None, MAX_INBOX_REQUESTS, inbox_filter)
-    may_have_own = (all_requests or has_more) and state.principal.may(Permission.ANSWER)
-    own_requests = (
-        (await oldest_requests(state, state.principal.name, MAX_INBOX_REQUESTS, inbox_filter))[0]
-        if may_have_own
-        else []
+async def inbox_requests(state: ScopedState, inbox_filter: InboxFilter) -> _Inbox:
+    """Return the contents of the user's inbox."""
+    all_requests, has_more = await oldest_requests(
+        state, person=None, limit=MAX_INBOX_REQUESTS, inbox_filter=inbox_filter
     )
-    return sorted(own_requests, key=urgency_key), sorted(all_requests, key=urgency_key), has_more
+    own_requests: list[Request] = []
+    may_have_requests = bool(all_requests) or has_more
+    if may_have_requests and state.principal.may(Permission.ANSWER):
+        own_requests, _ = await oldest_requests(
+            state, person=state.principal.name, limit=MAX_INBOX_REQUESTS, inbox_filter=inbox_filter
+        )
+    return _Inbox(sorted(own_requests, key=urgency_key), sorted(all_requests, key=urgency_key), has_more)
 
 
 async def inbox_count(state: ScopedState) -> tuple[int, str]:
@@ -179,24 +191,27 @@ async def oldest_requests(
         limit: how many requests of each kind to read. A text search may return more, because it adds whole pages.
         inbox_filter: which requests to keep.
     """
-
-    async def of_kind(kind: str) -> tuple[list[Request], bool]:
-        requests, cursor = list[Request](), None
-        # Each iteration reads one page. The engine cannot search text, so a search scans more and filters here.
-        for _ in range(0, _MAX_SEARCHED if inbox_filter.text else limit, limits.PAGE_SIZE):
-            # True selects the open requests.
-            request_filter = RequestFilter(
-                True, person, kind, workflows=frozenset([inbox_filter.workflow]) if inbox_filter.workflow else None
-            )
-            page = await state.engine.requests(request_filter, min(limit, limits.PAGE_SIZE), cursor)
-            requests += filter(inbox_filter.matches, page.items)
-            cursor = page.next_cursor
-            if cursor is None or len(requests) >= limit:
-                break
-        return requests, cursor is not None
-
-    results = await asyncio.gather(*map(of_kind, INBOX_KINDS))
+    results = await asyncio.gather(*(_oldest_of_kind(state, kind, person, limit, inbox_filter) for kind in INBOX_KINDS))
     return [request for requests, _ in results for request in requests], any(has_more for _, has_more in results)
+
+
+async def _oldest_of_kind(
+    state: ScopedState, kind: str, person: str | None, limit: int, inbox_filter: InboxFilter
+) -> tuple[list[Request], bool]:
+    """Return the oldest open requests of one kind, and whether there may be more. See `oldest_requests`."""
+    workflows = frozenset([inbox_filter.workflow]) if inbox_filter.workflow else None
+    request_filter = RequestFilter(open=True, person=person, kind=kind, workflows=workflows)
+    # The engine cannot search text, so a search scans more requests and filters them here.
+    max_scanned = _MAX_SEARCHED if inbox_filter.text else limit
+    requests: list[Request] = []
+    cursor = None
+    for _ in range(0, max_scanned, limits.PAGE_SIZE):  # once for each page
+        page = await state.engine.requests(request_filter, min(limit, limits.PAGE_SIZE), cursor)
+        requests += filter(inbox_filter.matches, page.items)
+        cursor = page.next_cursor
+        if cursor is None or len(requests) >= limit:
+            break
+    return requests, cursor is not None
 
 
 async def next_of(state: ScopedState, view: str, after: Request, inbox_filter: InboxFilter = _UNFILTERED) -> str | None:
@@ -205,8 +220,9 @@ async def next_of(state: ScopedState, view: str, after: Request, inbox_filter: I
     The search follows the order of urgency from `after`, and wraps around at the end. `view` is the inbox's list: "all"
     for all requests, and anything else for the user's own.
     """
-    own_requests, all_requests, _ = await inbox_requests(state, inbox_filter)
-    others = [request for request in (all_requests if view == "all" else own_requests) if request.id != after.id]
+    inbox = await inbox_requests(state, inbox_filter)
+    listed = inbox.all_requests if view == "all" else inbox.own_requests
+    others = [request for request in listed if request.id != after.id]
     following = [request for request in others if urgency_key(request) >= urgency_key(after)]
-    answerable_ids = {request.id for request in own_requests}
+    answerable_ids = {request.id for request in inbox.own_requests}
     return next((request.id for request in (*following, *others) if request.id in answerable_ids), None)

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from fastapi import Request
 from pydantic_core import to_json
@@ -103,14 +103,27 @@ class LiveArtifacts:
             self._open_positions.discard(part.key)
         else:
             self._open_positions.add(part.key)
+        metadata = {"live": True, "attempt": part.attempt}
+        if part.missed:
+            metadata["missed"] = part.missed
         artifact = {
             "artifactId": f"{self._run_id}-live-{part.key}",
             "name": part.step,
             # The end of a try has no data, but A2A requires at least one part in an artifact.
             "parts": [part_of("" if part.ended else part.data)],
-            "metadata": {"live": True, "attempt": part.attempt, **({"missed": part.missed} if part.missed else {})},
+            "metadata": metadata,
         }
         return {"artifact": artifact, "append": is_begun, "lastChunk": part.ended}
+
+
+class _Summary(NamedTuple):
+    """The fields of a task's status by which a stream notices a change.
+
+    The timestamp and the message's id are left out, because they change even if there is nothing new to report.
+    """
+
+    state: str
+    message_parts: list[Any] | None
 
 
 class TaskStream(StreamingResponse):
@@ -151,6 +164,7 @@ class TaskStream(StreamingResponse):
         self._parts = asyncio.Queue[Part | None](_MAX_QUEUED_PARTS)
         """The parts that are read but not yet sent. None marks the end."""
         self._has_more_parts = True
+        """False once the end has been taken from `_parts`."""
         self._live_artifacts = LiveArtifacts(self._run_id)
         super().__init__(self._frames(), headers=_NO_BUFFERING_HEADERS, media_type=MEDIA_TYPE)
 
@@ -189,63 +203,72 @@ class TaskStream(StreamingResponse):
         The first event is the whole task. After that, each round sends the new parts, then the result if the run has
         completed, and then the status if it has changed.
         """
-        pace = self._state.hub.intervals
-        sent_summary: Any = None
+        sent_summary: _Summary | None = None  # None until the whole task has been sent
         sent_at = monotonic_s()
         while not self._subscription.finished.is_set():
             # Clear the flag before reading, so that a change during this round causes another round.
             self._wakeup.clear()
             update = await self._gateway.engine.get(self._run_id)
             status = await status_of(self._gateway, update)
-            # The summary leaves out the timestamp and the message id, which change even if there is nothing new to
-            # report.
-            summary = status["state"], status.get("message", {}).get("parts")
+            summary = _Summary(status["state"], status.get("message", {}).get("parts"))
             ids = {"taskId": self._run_id, "contextId": context_of(update)}
-            is_last = update.status.is_final or (
-                self._ends_on_input_required and status["state"] == "TASK_STATE_INPUT_REQUIRED"
-            )
+            has_ended = update.status.is_final
+            stops_for_input = self._ends_on_input_required and summary.state == "TASK_STATE_INPUT_REQUIRED"
+            is_last_round = has_ended or stops_for_input
+
             if sent_summary is None:
                 yield self._frame({"task": await task_of(self._gateway, update)})
-                if is_last:
+                if is_last_round:
                     return
                 sent_summary = summary
-            async for part in self._drain_parts(is_last=is_last, is_final=update.status.is_final):
+
+            async for part in self._drain_parts(is_last_round=is_last_round, has_ended=has_ended):
                 yield self._frame({"artifactUpdate": {**ids, **self._live_artifacts.chunk_of(part)}})
                 sent_at = monotonic_s()
+
             if summary != sent_summary:
                 if update.status is RunStatus.COMPLETED:
-                    artifact = await artifact_of(self._gateway, update)
-                    yield self._frame({"artifactUpdate": {**ids, "artifact": artifact, "lastChunk": True}})
+                    result = await artifact_of(self._gateway, update)
+                    yield self._frame({"artifactUpdate": {**ids, "artifact": result, "lastChunk": True}})
                 yield self._frame({"statusUpdate": {**ids, "status": status}})
-                sent_summary, sent_at = summary, monotonic_s()
-            if is_last:
+                sent_summary = summary
+                sent_at = monotonic_s()
+            if is_last_round:
                 return
-            if monotonic_s() - sent_at >= max_silence_s(pace):
+
+            silence_s = max_silence_s(self._state.hub.intervals)
+            if monotonic_s() - sent_at >= silence_s:
                 yield HEARTBEAT
                 sent_at = monotonic_s()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(sent_at + max_silence_s(pace) - monotonic_s()):
-                    await self._wakeup.wait()
-            # Stop if the caller's credentials were revoked or their rights have changed.
-            if await authenticator_of(self._request).current_principal(self._request) != self._state.principal:
+            await self._wait_for_news(until=sent_at + silence_s)
+            if await self._have_rights_changed():
                 return
 
-    async def _drain_parts(self, *, is_last: bool, is_final: bool) -> AsyncIterator[Part]:
+    async def _wait_for_news(self, until: float) -> None:
+        """Wait until a background reader signals a change, at most until the monotonic time `until`."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(until - monotonic_s()):
+                await self._wakeup.wait()
+
+    async def _have_rights_changed(self) -> bool:
+        """Return whether the caller's credentials were revoked, or their rights differ from those at the start."""
+        return await authenticator_of(self._request).current_principal(self._request) != self._state.principal
+
+    async def _drain_parts(self, *, is_last_round: bool, has_ended: bool) -> AsyncIterator[Part]:
         """Yield the queued parts. In the last round, also wait up to `_LAST_PARTS_TIMEOUT_S` for the others.
 
-        If the run has ended (`is_final`), the wait lasts until the parts end. If the run only needs input, more parts
-        may follow later, so the wait lasts only until the open artifacts are complete.
+        If the run has ended, the wait lasts until the parts end. If the run only needs input, more parts may follow
+        later, so the wait lasts only until the open artifacts are complete.
         """
         for _ in range(self._parts.qsize()):
             if (part := await self._next_part()) is not None:
                 yield part
+        if not is_last_round:
+            return
         deadline = monotonic_s() + _LAST_PARTS_TIMEOUT_S
-        while (
-            is_last
-            and self._has_more_parts
-            and (is_final or self._live_artifacts.has_open)
-            and monotonic_s() < deadline
-        ):
+        while self._has_more_parts and monotonic_s() < deadline:
+            if not has_ended and not self._live_artifacts.has_open:
+                return
             try:
                 part = await asyncio.wait_for(self._next_part(), deadline - monotonic_s())
             except TimeoutError:

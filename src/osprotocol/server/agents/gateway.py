@@ -46,6 +46,8 @@ _INTERRUPT_HINT = f"; the value true approves and false rejects, and {TEXT_IS_TR
 class Gateway:
     """An agent's access to a client's runs, with the permissions of the person who started the process.
 
+    These methods check no role. So a new method that changes a run needs an override in `ServerGateway` that does.
+
     Args:
         client: a connected client.
         channel: the channel that votes come through. They count only where a request allows it.
@@ -104,7 +106,7 @@ class Gateway:
 
     # ----------------------------------------------------------------- changes
 
-    async def start(self, name: str, given: Any, options: RunOptions | None = None) -> Update:
+    async def start(self, name: str, json_input: Any, options: RunOptions | None = None) -> Update:
         """Start a run of the workflow `name` with parsed JSON as its input, and return the run's state.
 
         Raises:
@@ -115,7 +117,7 @@ class Gateway:
         catalog.require(name)
         # If the workflow's code is not loaded in this process, use a stand-in that is built from its description.
         workflow = known_workflows().get(name) or served_workflow(catalog.describe(name))
-        return await self._start(workflow, workflow.parameters.dump_given(given), options)
+        return await self._start(workflow, workflow.parameters.dump_given(json_input), options)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
         """Start a run with encoded input. `ServerGateway` overrides this to check the permission."""
@@ -139,7 +141,8 @@ class Gateway:
             InvalidAnswerError: the value is not valid, or the payload cannot be changed.
         """
         responder = Responder(self.engine, request.run_id)
-        await responder.vote(approved, reason, request.id, self.person, seen, self.channel, value if approved else None)
+        changed_payload = value if approved else None
+        await responder.vote(approved, reason, request.id, self.person, seen, self.channel, changed_payload)
 
     async def respond(self, request: Request, value: Any) -> None:
         """Answer an input or attention request. The answer is rejected if the request has changed since it was read."""

@@ -12,12 +12,14 @@ responses. An older client is asked by a request from the server while its call 
 (`_elicit_from_older_client`).
 
 `mcp_mount.py` serves this over HTTP, and ``osp mcp`` over standard input and output. `tools.py` defines the tools.
+A `Gateway` (see `gateway.py`) reads and changes runs with the permissions of the person for whom the client acts.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple
 
 import mcp_types as types
@@ -51,7 +53,6 @@ from osprotocol.server.agents.tools import (
     CALL_TIMEOUT_S,
     RUN_TOOLS,
     SHORT_WAIT_S,
-    is_final_or_awaiting,
     tools_of,
     workflow_of_tool,
 )
@@ -119,8 +120,8 @@ def declared(ctx: Context) -> Declared:
         url = elicitation.url is not None
         # A client that offers elicitation without naming a mode supports forms.
         form = elicitation.form is not None or not url
-    extensions = (capabilities.extensions if capabilities is not None else None) or {}
-    return Declared(is_modern and TASKS in extensions, form, url, is_modern)
+    extensions = {} if capabilities is None else capabilities.extensions or {}
+    return Declared(tasks=is_modern and TASKS in extensions, form=form, url=url, is_modern=is_modern)
 
 
 def mcp_server(
@@ -177,6 +178,26 @@ async def _final_result(gateway: Gateway, update: Update) -> dict[str, Any]:
     return content(state, text_of(state["error" if is_error else "result"]), is_error=is_error)
 
 
+async def _unfinished_result(gateway: Gateway, capabilities: Declared, update: Update) -> dict[str, Any]:
+    """Return the tool result for a run that continues and has nothing to ask: a task, or else the run's state."""
+    if capabilities.tasks:
+        return {"resultType": "task", **_task_fields(update), "status": "working"}
+    advice = "tell the user what the run waits for; it continues by itself, and get_run shows its result"
+    return content({**await state_of(gateway, update), "next": advice})
+
+
+def _has_news(update: Update, opened_ids: set[str]) -> bool:
+    """Return whether a tool call should stop waiting for its run, because the run has ended or awaits something.
+
+    `opened_ids` are the requests that the user has just opened in the console. While the run awaits such a request, the
+    call keeps waiting, since the answer may come soon.
+    """
+    awaited_ids = {wait.request_id for wait in update.read().waiting_on}
+    if update.status.is_final:
+        return True
+    return update.status is RunStatus.AWAITING and opened_ids.isdisjoint(awaited_ids)
+
+
 def _task_handler(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> Callable[..., Any]:
     """Wrap a handler of the tasks extension with its checks, and translate its errors into MCP errors.
 
@@ -217,6 +238,7 @@ class _McpHandlers:
         self._call_timeout_s = patience_s
 
     async def list_tools(self, ctx: Context, params: Any) -> dict[str, Any]:
+        """Handle ``tools/list``. The list depends on the person's permissions, so it must not be cached or shared."""
         tools = tools_of(self._gateway_of(ctx), only=_called_tool(ctx))
         return {"resultType": "complete", "tools": tools, "ttlMs": 0, "cacheScope": "private"}
 
@@ -257,42 +279,26 @@ class _McpHandlers:
 
         A request that has a response is not asked again, even if it is still open because the user dismissed it.
         """
-        capabilities, responded_keys = declared(ctx), set[str]()
-        while True:
+        capabilities = declared(ctx)
+        # A client with tasks can poll, so its call need not wait long.
+        timeout_s = SHORT_WAIT_S if capabilities.tasks else self._call_timeout_s
+        responded_keys = set[str]()
+        while True:  # Only an older client causes further rounds.
             responded_keys |= responses.keys()
             opened_ids = await take_answers(gateway, capabilities, run_id, responses)
-
-            # Keep waiting while the run awaits a request that the user has just opened in the console, since the answer
-            # may come soon.
-            def should_stop_waiting(update: Update, opened_ids: set[str] = opened_ids) -> bool:
-                awaited_ids = {wait.request_id for wait in update.read().waiting_on}
-                return is_final_or_awaiting(update) and (update.status.is_final or not opened_ids & awaited_ids)
-
-            update = await wait_until(
-                gateway.engine,
-                run_id,
-                should_stop_waiting,
-                SHORT_WAIT_S if capabilities.tasks else self._call_timeout_s,
-            )
+            update = await wait_until(gateway.engine, run_id, partial(_has_news, opened_ids=opened_ids), timeout_s)
             if update.status.is_final:
                 return await _final_result(gateway, update)
-            elicitations = {
-                key: elicitation
-                for key, elicitation in (await asks_of(gateway, capabilities, update)).items()
-                if key not in responded_keys
-            }
+            answerable = await asks_of(gateway, capabilities, update)
+            elicitations = {key: elicitation for key, elicitation in answerable.items() if key not in responded_keys}
             if not elicitations:
-                break
+                return await _unfinished_result(gateway, capabilities, update)
             if capabilities.is_modern:
                 return {"resultType": "input_required", "inputRequests": elicitations, "requestState": run_id}
             responses = {
                 key: await _elicit_from_older_client(ctx, gateway, run_id, key, elicitation["params"])
                 for key, elicitation in elicitations.items()
             }
-        if capabilities.tasks:
-            return {"resultType": "task", **_task_fields(update), "status": "working"}
-        advice = "tell the user what the run waits for; it continues by itself, and get_run shows its result"
-        return content({**await state_of(gateway, update), "next": advice})
 
     async def get_task(self, ctx: Context, params: TaskParams) -> dict[str, Any]:
         """Handle ``tasks/get``. A failed run is a ``completed`` task whose result has ``isError``."""
@@ -303,13 +309,18 @@ class _McpHandlers:
         if update.status.is_final:
             return {**_task_fields(update), "status": "completed", "result": await _final_result(gateway, update)}
         elicitations = await asks_of(gateway, declared(ctx), update)
-        status_fields: dict[str, Any] = (
-            {"status": "input_required", "inputRequests": elicitations} if elicitations else {"status": "working"}
-        )
         message = message_of(await state_of(gateway, update))
-        return {**_task_fields(update), **status_fields, **({"statusMessage": redact_text(message)} if message else {})}
+        task = _task_fields(update)
+        if elicitations:
+            task |= {"status": "input_required", "inputRequests": elicitations}
+        else:
+            task["status"] = "working"
+        if message:
+            task["statusMessage"] = redact_text(message)
+        return task
 
     async def update_task(self, ctx: Context, params: TaskUpdateParams) -> dict[str, Any]:
+        """Handle ``tasks/update``, which carries the responses to a task's elicitations."""
         gateway = self._gateway_of(ctx)
         # This raises unless the id is the full id of a run that the person may see.
         await find(gateway.engine, params.task_id)
@@ -317,6 +328,7 @@ class _McpHandlers:
         return {}
 
     async def cancel_task(self, ctx: Context, params: TaskParams) -> dict[str, Any]:
+        """Handle ``tasks/cancel``."""
         gateway = self._gateway_of(ctx)
         await find(gateway.engine, params.task_id)
         # These errors mean that the run has ended, is about to end, or has vetoed the cancel and continues.
@@ -378,17 +390,16 @@ async def take_answers(gateway: Gateway, capabilities: Declared, run_id: str, re
     if not responses:
         return opened_ids
     for request in await open_requests(gateway.engine, await gateway.engine.get(run_id)):
-        response, elicitation = (
-            responses.get(elicitation_key(request)),
-            await _elicitation_for(gateway, capabilities, request),
-        )
+        response = responses.get(elicitation_key(request))
+        elicitation = await _elicitation_for(gateway, capabilities, request)
         if not isinstance(response, dict) or elicitation is None:
             continue
         raw_content = response.get("content")
         entered = raw_content if isinstance(raw_content, dict) else {}
         is_accepted = response.get("action") == "accept"
         if elicitation["mode"] == "url":
-            opened_ids |= {request.id} if is_accepted else set()
+            if is_accepted:
+                opened_ids.add(request.id)
             continue
         # Someone else may have just answered or changed the request.
         with suppress(RequestClosedError, StaleRequestError):

@@ -29,6 +29,8 @@ SHORT_WAIT_S = 0.5
 """How long a call waits for a run when the client can poll for the outcome afterwards."""
 _MAX_LISTED_RUNS = 20
 _MAX_TOOL_NAME_CHARACTERS = 64
+_SUFFIX_CHARACTERS = 5
+"""The room in a tool's name for a suffix such as ``_2``."""
 _NO_INPUT_SCHEMA = {"type": "object", "properties": {}}
 """The input schema of a workflow that takes no input."""
 _RUN_ID_SCHEMA = {"type": "string", "description": "Id of the run."}
@@ -57,12 +59,12 @@ class RunTool:
     Attributes:
         name: the name by which a model calls the tool.
         description: tells the model what the tool does.
-        `permission`: the permission that a person needs to see the tool listed. The gateway checks each action again.
+        permission: the permission that a person needs to see the tool listed. The gateway checks each action again.
         properties: the JSON Schema of each argument, by name.
-        `handler`: the function that runs the tool with validated arguments.
+        handler: the function that runs the tool with validated arguments.
         required: the names of the arguments that cannot be left out.
-        `is_read_only`: whether the tool changes nothing.
-        `output_schema`: the JSON Schema of the tool's result.
+        is_read_only: whether the tool changes nothing.
+        output_schema: the JSON Schema of the tool's result.
     """
 
     name: str
@@ -86,21 +88,21 @@ class RunTool:
         schemas = {"inputSchema": self.schema, "outputSchema": self.output_schema}
         return {"name": self.name, "description": self.description, **schemas, "annotations": hints}
 
-    async def call(self, gateway: Gateway, given: Arguments) -> Any:
+    async def call(self, gateway: Gateway, arguments: Arguments) -> Any:
         """Validate the arguments, run the tool, and return its result as JSON data.
 
         Raises:
             InvalidValueError: an argument is missing, unknown or of the wrong type.
         """
-        problems = problems_in(dict(given), self.schema)
+        problems = problems_in(dict(arguments), self.schema)
         if problems:
             raise InvalidValueError(f"input of tool {self.name!r}", problems)
-        return await self.handler(gateway, given)
+        return await self.handler(gateway, arguments)
 
 
-async def _list_runs(gateway: Gateway, given: Arguments) -> Any:
-    status = (RunStatus(given["status"]),) if "status" in given else ()
-    run_filter = Filter(status=status, workflow=given.get("workflow"), text=given.get("text"))
+async def _list_runs(gateway: Gateway, arguments: Arguments) -> Any:
+    status = (RunStatus(arguments["status"]),) if "status" in arguments else ()
+    run_filter = Filter(status=status, workflow=arguments.get("workflow"), text=arguments.get("text"))
     page = await gateway.engine.list_runs(run_filter, _MAX_LISTED_RUNS, None)
     runs = [
         {
@@ -115,21 +117,21 @@ async def _list_runs(gateway: Gateway, given: Arguments) -> Any:
     return {"runs": runs, "more": page.next_cursor is not None}
 
 
-async def _get_run(gateway: Gateway, given: Arguments) -> Any:
+async def _get_run(gateway: Gateway, arguments: Arguments) -> Any:
     """Return a run's state. With ``wait``, first wait that long for the run to end or to await something else."""
-    update = await gateway.engine.get(given["run"])
-    if given.get("wait") and not update.status.is_final:
+    update = await gateway.engine.get(arguments["run"])
+    if arguments.get("wait") and not update.status.is_final:
         initial_waits = _status_and_waits(update)
 
         def has_moved_on(current: Update) -> bool:
             return is_final_or_awaiting(current) and _status_and_waits(current) != initial_waits
 
-        update = await wait_until(gateway.engine, update.run_id, has_moved_on, given["wait"])
+        update = await wait_until(gateway.engine, update.run_id, has_moved_on, arguments["wait"])
     return await state_of(gateway, update)
 
 
 def is_final_or_awaiting(update: Update) -> bool:
-    """Return whether a run has ended, or has the status ``AWAITING``."""
+    """Return whether a run has ended, or waits for something such as a person or a timer."""
     return update.status.is_final or update.status is RunStatus.AWAITING
 
 
@@ -142,63 +144,63 @@ def _status_and_waits(update: Update) -> tuple[RunStatus, frozenset[Any]]:
     return update.status, frozenset((wait.kind, wait.request_id, wait.since) for wait in waits)
 
 
-async def _answer(gateway: Gateway, given: Arguments) -> Any:
+async def _answer(gateway: Gateway, arguments: Arguments) -> Any:
     """Vote on an approval or answer an input request, and return the run's state shortly afterwards."""
-    request = await gateway.engine.find_request(given["request"])
+    request = await gateway.engine.find_request(arguments["request"])
     # An interrupt (an input request from LangGraph) accepts either a vote or a value. If a model sends both, the value
     # wins, unless it is a refusal in words such as "no": the graph would treat that text as true.
-    has_other_answer = "value" in given and not sounds_like_no(given["value"])
-    decides_interrupt = is_interrupt(request) and "decision" in given and not has_other_answer
+    has_other_answer = "value" in arguments and not sounds_like_no(arguments["value"])
+    decides_interrupt = is_interrupt(request) and "decision" in arguments and not has_other_answer
     if request.kind == "approval" or decides_interrupt:
-        if "decision" not in given:
+        if "decision" not in arguments:
             raise InvalidValueError("input of tool 'answer'", (("$.decision", "is missing; this is an approval"),))
-        is_approved = given["decision"] == "approve"
-        await gateway.vote(request, is_approved, given.get("reason"), given.get("seen"), given.get("value"))
-    elif "value" not in given:
+        is_approved = arguments["decision"] == "approve"
+        await gateway.vote(request, is_approved, arguments.get("reason"), arguments.get("seen"), arguments.get("value"))
+    elif "value" not in arguments:
         raise InvalidValueError("input of tool 'answer'", (("$.value", f"is missing; this is an {request.kind}"),))
     else:
-        await gateway.respond(request, given["value"])
-    return await state_of(gateway, await wait_until(gateway.engine, request.run_id, is_final_or_awaiting, SHORT_WAIT_S))
+        await gateway.respond(request, arguments["value"])
+    update = await wait_until(gateway.engine, request.run_id, is_final_or_awaiting, SHORT_WAIT_S)
+    return await state_of(gateway, update)
 
 
-async def _cancel_run(gateway: Gateway, given: Arguments) -> Any:
-    run_id = (await gateway.engine.get(given["run"])).run_id
-    await gateway.cancel(run_id, given.get("reason"))
-    return await state_of(
-        gateway, await wait_until(gateway.engine, run_id, lambda current: current.status.is_final, SHORT_WAIT_S)
-    )
+async def _cancel_run(gateway: Gateway, arguments: Arguments) -> Any:
+    run_id = (await gateway.engine.get(arguments["run"])).run_id
+    await gateway.cancel(run_id, arguments.get("reason"))
+    update = await wait_until(gateway.engine, run_id, lambda current: current.status.is_final, SHORT_WAIT_S)
+    return await state_of(gateway, update)
 
 
 RUN_TOOLS = {
     tool.name: tool
     for tool in (
         RunTool(
-            "list_runs",
-            f"List the newest {_MAX_LISTED_RUNS} runs of workflows.",
-            Permission.READ,
-            {
+            name="list_runs",
+            description=f"List the newest {_MAX_LISTED_RUNS} runs of workflows.",
+            permission=Permission.READ,
+            properties={
                 "status": {"type": "string", "enum": [status.value for status in RunStatus]},
                 "workflow": {"type": "string", "description": "Only runs of this workflow."},
                 "text": {"type": "string", "description": "Only runs with this text in id, title, message or labels."},
             },
-            _list_runs,
+            handler=_list_runs,
             is_read_only=True,
             output_schema=_RUNS_SCHEMA,
         ),
         RunTool(
-            "get_run",
-            "Get the status of a run, its result, and the requests that it waits for.",
-            Permission.READ,
-            {"run": _RUN_ID_SCHEMA, "wait": _WAIT_SCHEMA},
-            _get_run,
-            ("run",),
+            name="get_run",
+            description="Get the status of a run, its result, and the requests that it waits for.",
+            permission=Permission.READ,
+            properties={"run": _RUN_ID_SCHEMA, "wait": _WAIT_SCHEMA},
+            handler=_get_run,
+            required=("run",),
             is_read_only=True,
         ),
         RunTool(
-            "answer",
-            "Answer a request of a run with what the user said. Ask the user first; never decide for them.",
-            Permission.RESPOND,
-            {
+            name="answer",
+            description="Answer a request of a run with what the user said. Ask the user first; never decide for them.",
+            permission=Permission.RESPOND,
+            properties={
                 "request": {"type": "string", "description": "Id of the request."},
                 "decision": {
                     "type": "string",
@@ -212,16 +214,16 @@ RUN_TOOLS = {
                 "reason": {"type": "string", "description": "Recorded with a decision."},
                 "seen": {"type": "string", "description": "For an approval: its 'seen', from what the user was shown."},
             },
-            _answer,
-            ("request",),
+            handler=_answer,
+            required=("request",),
         ),
         RunTool(
-            "cancel_run",
-            "Cancel a run.",
-            Permission.STEER,
-            {"run": _RUN_ID_SCHEMA, "reason": {"type": "string"}},
-            _cancel_run,
-            ("run",),
+            name="cancel_run",
+            description="Cancel a run.",
+            permission=Permission.STEER,
+            properties={"run": _RUN_ID_SCHEMA, "reason": {"type": "string"}},
+            handler=_cancel_run,
+            required=("run",),
         ),
     )
 }
@@ -245,7 +247,7 @@ def workflows_by_tool(workflows: tuple[str, ...]) -> Mapping[str, str]:
         name, number = base_name, 1
         while name in workflow_by_tool or name in RUN_TOOLS:
             number += 1
-            name = f"{base_name[: _MAX_TOOL_NAME_CHARACTERS - 5]}_{number}"
+            name = f"{base_name[: _MAX_TOOL_NAME_CHARACTERS - _SUFFIX_CHARACTERS]}_{number}"
         workflow_by_tool[name] = workflow
     return workflow_by_tool
 

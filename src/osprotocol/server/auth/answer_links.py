@@ -74,7 +74,7 @@ async def _link_principal(request: Request) -> Principal | None:
     if not isinstance(code, str) or not 0 < len(code) <= _MAX_CODE_CHARACTERS:
         return None
     # Behind a single sign-on proxy, every user is signed in already, so links are ignored.
-    if authenticator.company.proxy_account(request) is not None:
+    if authenticator.sso.proxy_account(request) is not None:
         return None
     if form is not None:
         # Without a session there is no CSRF token, so check where the form came from instead.

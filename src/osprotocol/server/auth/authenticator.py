@@ -48,7 +48,7 @@ class Authenticator:
         sessions: the browser sessions.
         rate_limiter: the rate limits. The argument `throttle` replaces the default.
         passwords: hashes and verifies passwords.
-        company: single sign-on, through an identity provider or an authenticating proxy.
+        sso: single sign-on, through an identity provider or an authenticating proxy.
     """
 
     def __init__(self, settings: ServerSettings, services: Services, throttle: RateLimiter | None = None) -> None:
@@ -57,7 +57,7 @@ class Authenticator:
         self.clock: Clock = services.clock
         self.rate_limiter = throttle or RateLimiter()
         self.passwords = Passwords()
-        self.company = SingleSignOn(settings, services, self.clock)
+        self.sso = SingleSignOn(settings, services, self.clock)
         self._rights_changed = asyncio.Event()
         """Set and replaced whenever this process changes someone's rights."""
         self._version_read: asyncio.Task[str | None] | None = None
@@ -82,7 +82,7 @@ class Authenticator:
             if self.sessions.cookie_name(request) in request.cookies:
                 self.rate_limiter.spend("requests with a wrong token", self.client_address(request))
             return None
-        # Each token has its own limit, while all sessions of a user share one.
+        # Each token has its own limit (`via` is "token ID"), while all sessions of a user share one.
         limit_key = principal.via if principal.session is None else principal.name
         self.rate_limiter.check_request(limit_key, request.method, request.url.path)
         if principal.session is not None:
@@ -134,6 +134,7 @@ class Authenticator:
             nonlocal checked_version
             if self._version_read is None:
                 self._version_read = start_task(self._read_version())
+            # The shield keeps a stream that ends from cancelling the read that other streams wait for.
             version = await asyncio.shield(self._version_read)
             if version != checked_version:
                 with suppress(OSProtocolError):  # A failed read does not end the stream. The next call checks again.
@@ -170,13 +171,11 @@ class Authenticator:
             NotSignedInError: the request has an ``Authorization`` header without a valid token.
         """
         # An authenticating proxy names the signed-in account with each request. This is None without such a proxy.
-        proxy_account = self.company.proxy_account(request)
-        authorizations = [
-            header
-            for header in request.headers.getlist("authorization")
+        proxy_account = self.sso.proxy_account(request)
+        authorizations = request.headers.getlist("authorization")
+        if proxy_account is not None:
             # Behind such a proxy, Basic credentials are meant for the proxy, so they are ignored.
-            if proxy_account is None or not header.lower().startswith("basic ")
-        ]
+            authorizations = [header for header in authorizations if not header.lower().startswith("basic ")]
         if authorizations:
             token = await self._token_of(authorizations)
             return Principal.of(token, f"token {token.id}", self.settings)
@@ -184,7 +183,7 @@ class Authenticator:
         if session is None:
             return None
         # End a session that belongs to someone other than the account that the proxy names.
-        if proxy_account is not None and not await self.company.is_account_of(proxy_account, session.user.name):
+        if proxy_account is not None and not await self.sso.is_account_of(proxy_account, session.user.name):
             await self.sessions.end(session)
             return None
         return Principal.of(session.user, "session", self.settings, session=session.hash)

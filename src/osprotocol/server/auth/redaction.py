@@ -15,7 +15,7 @@ callers rely on that.
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from pydantic import BaseModel
 
@@ -58,6 +58,7 @@ def redact_model(model: M, *, fully: bool, skipped: frozenset[str] = frozenset()
 
 
 def _redact_field(value: Any, fully: bool) -> Any:
+    """Return the value of a model's field with its secrets redacted; the same object if it has none."""
     if isinstance(value, BaseModel):
         return redact_model(value, fully=fully)
     if type(value) is str:
@@ -84,15 +85,17 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
     """
     if not fully:
         return redact_model(event, fully=False)
-    # Mask in four passes: by the stored type metadata, by formats and names, by the types of loaded code, and finally
-    # the values whose types are unknown.
+    # 1. Mask the declared secrets that the stored type metadata names. `VALUE_FIELDS` are the keys of user values.
     if event._type_metadata and isinstance(event.data, dict):
         values = {name: _mask_by_type_metadata(event, event.data[name]) for name in VALUE_FIELDS if name in event.data}
         event = event.model_copy(update={"data": event.data | values})
+    # 2. Mask tokens, and fields with names like "password".
     redacted = redact_model(event, fully=True)
     if not isinstance(redacted.data, dict):
         return redacted
+    # 3. Mask the declared secrets that the types of the loaded code name.
     data = _redact_typed_values(event, redacted.data, workflow)
+    # 4. Mask entirely the values whose types are unknown.
     return redacted.model_copy(update={"data": _mask_untyped_values(event, data)})
 
 
@@ -100,18 +103,19 @@ def _redact_typed_values(event: Event, data: dict[str, Any], workflow: str | Non
     """Return `data`, the event's partly redacted data, with its value also redacted by the declared type."""
     match event.type, data:
         case "run.started", {"input": value}:
-            # This event is named after the workflow. `_input_and_result_schemas` returns the input schema first, then
-            # the result schema.
-            return data | {"input": redact(value, fully=True, schema=_input_and_result_schemas(event.name)[0])}
+            # This event is named after the workflow.
+            return data | {"input": redact(value, fully=True, schema=_schemas_of(event.name).input)}
         case "run.continued", {"input": value}:
-            return data | {"input": _redact_or_mask(value, workflow, _input_and_result_schemas(workflow)[0])}
+            return data | {"input": _redact_or_mask(value, workflow, _schemas_of(workflow).input)}
         case "run.completed", {"result": value} if value is not None:
-            return data | {"result": _redact_or_mask(value, workflow, _input_and_result_schemas(workflow)[1])}
+            return data | {"result": _redact_or_mask(value, workflow, _schemas_of(workflow).result)}
         case "step.completed" | "child.completed", {"result": value}:
-            return data | {"result": _redact_operation_result(value, event.type.partition(".")[0], event.name)}
+            kind = event.type.removesuffix(".completed")
+            return data | {"result": _redact_operation_result(value, kind, event.name)}
         case "state.published", {"value": value}:
             value = redact(value, fully=True, schema=event.data.get("schema"))
             # Redact the value under its published name, because that name may mark it as secret, as "password" does.
+            # The name itself may be redacted too, so take the only value instead of looking it up.
             (value,) = redact({event.name: value}, fully=True).values()
             # Keep the event's original schema, because a large value is redacted with it again once it is loaded.
             return {**event.data, "value": value}
@@ -138,19 +142,28 @@ def _mask_untyped_values(event: Event, data: dict[str, Any]) -> dict[str, Any]:
 
 def redact_result(data: bytes, workflow: str) -> bytes:
     """Return the JSON of a run's result, redacted for a viewer."""
-    return redact_json(data, fully=True, schema=_input_and_result_schemas(workflow)[1])
+    return redact_json(data, fully=True, schema=_schemas_of(workflow).result)
 
 
-def _input_and_result_schemas(workflow: str | None) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
-    """Return the JSON Schemas of a workflow's input and result; both None if its code is not loaded here."""
+class _WorkflowSchemas(NamedTuple):
+    """The JSON Schemas of a workflow's input and result, which say where their declared secrets are."""
+
+    input: dict[str, Any] | None
+    result: dict[str, Any] | None
+
+
+def _schemas_of(workflow: str | None) -> _WorkflowSchemas:
+    """Return the schemas of the workflow with this name; both are None if its code is not loaded in this process."""
     definition: Workflow[..., Any] | None = known_workflows().get(workflow or "")
-    return (None, None) if definition is None else (definition.parameters.schema, definition.output.schema())
+    if definition is None:
+        return _WorkflowSchemas(input=None, result=None)
+    return _WorkflowSchemas(input=definition.parameters.schema, result=definition.output.schema())
 
 
 def _redact_operation_result(result: Any, kind: str, name: str | None) -> Any:
     """Redact a result by its declared type. `kind` is "step" or "child", and `name` the step's or workflow's name."""
     if kind == "child":
-        return redact(result, fully=True, schema=_input_and_result_schemas(name)[1])
+        return redact(result, fully=True, schema=_schemas_of(name).result)
     # Several loaded steps may share the name, so apply the result type of each.
     for codec in results_of_steps(name):
         try:
@@ -181,6 +194,7 @@ def redact_request(request: Request, *, fully: bool) -> Request:
         # This result was produced by earlier code, so its type is unknown.
         values["payload"] = values["payload"] | {"result": MASK}
     changed = {name: value for name, value in values.items() if value is not getattr(request, name)}
+    # A request's digest is a hash of what it shows to people. A field that was not masked is still the same object.
     if "payload" in changed or redacted.prompt is not request.prompt:
         changed["digest"] = MASK  # The digest could confirm a guess of a redacted value.
     if request.kind == "approval" and request.schema_ is not None:
@@ -193,10 +207,11 @@ def redact_request(request: Request, *, fully: bool) -> Request:
 
 def redact_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
     """Return a schedule with its input redacted like the input of its runs."""
-    schedule_input = _mask_by_type_metadata(schedule, schedule.input) if fully else schedule.input
-    redacted = redact(
-        schedule_input, fully=fully, schema=_input_and_result_schemas(schedule.workflow)[0] if fully else None
-    )
+    if fully:
+        masked = _mask_by_type_metadata(schedule, schedule.input)
+        redacted = redact(masked, fully=True, schema=_schemas_of(schedule.workflow).input)
+    else:
+        redacted = redact(schedule.input, fully=False, schema=None)
     return schedule.model_copy(update={"input": redacted})
 
 
@@ -208,6 +223,8 @@ def unredacted(update: Update) -> Update:
 class _RedactedUpdate(Update):
     """A view of an update that redacts the snapshot, requests and events when they are read.
 
+    An `Update` (see `engine.py`) is the state of a run that the engine returns after a read or a change.
+
     If `run` is given, it replaces the update's snapshot. `ScopedEngine` passes a snapshot without references to hidden
     runs.
     """
@@ -215,19 +232,16 @@ class _RedactedUpdate(Update):
     __slots__ = ("_fully", "_run", "_update")
 
     def __init__(self, update: Update, *, fully: bool, run: RunSnapshot | None = None) -> None:
-        self._update, self._fully, self._run = update, fully, run
+        self._update = update
+        self._fully = fully
+        self._run = run
         self.may_rewind = update.may_rewind
-        self.run_id, self.status, self.event, self.result = update.run_id, update.status, update.event, update.result
+        self.run_id = update.run_id
+        self.status = update.status
+        self.event = update.event
+        self.result = update.result
         if fully and self.result is not None:
-            schema = _input_and_result_schemas(update.read().workflow)[1]
-            preview_value, large = preview(self.result)
-            # A large result is only a placeholder here, so redact the preview inside it.
-            if large is not None:
-                self.result = format_placeholder(
-                    large.digest, large.size, redact(preview_value, fully=True, schema=schema)
-                )
-            else:
-                self.result = redact_json(self.result.encode(), fully=True, schema=schema).decode()
+            self.result = _redact_stored_result(self.result, update.read().workflow)
         reply = update.reply
         self.reply = redact_request(reply, fully=fully) if isinstance(reply, Request) else reply
 
@@ -239,6 +253,16 @@ class _RedactedUpdate(Update):
 
     def events(self) -> list[Event]:
         return [redact_event(event, fully=self._fully) for event in self._update.events()]
+
+
+def _redact_stored_result(result: str, workflow: str) -> str:
+    """Return the stored JSON of a run's result, redacted for a viewer."""
+    schema = _schemas_of(workflow).result
+    preview_value, large = preview(result)
+    if large is None:
+        return redact_json(result.encode(), fully=True, schema=schema).decode()
+    # A large result is only a placeholder here, so redact the preview inside it.
+    return format_placeholder(large.digest, large.size, redact(preview_value, fully=True, schema=schema))
 
 
 def redact_update(update: Update, run: RunSnapshot, *, fully: bool) -> Update:

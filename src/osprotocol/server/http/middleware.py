@@ -141,15 +141,12 @@ class SecurityMiddleware:
             scope[ON_DISCONNECT] = secured_send.abandon
         try:
             async with timeout, AsyncExitStack() as cleanup:
-                rejection = self._rejection_of(scope)
-                if rejection is None:
-                    body = await self._read_body(scope, receive, cleanup)
-                    rejection = body if isinstance(body, Response) else _body_rejection_of(scope, body)
-                    if rejection is None and isinstance(body, bytes):
-                        with joining_trace(scope):
-                            await self._app(_as_get(scope), _BufferedReceive(body, receive), secured_send)
-                if rejection is not None:
-                    await rejection(scope, receive, secured_send)
+                body_or_rejection = await self._validate(scope, receive, cleanup)
+                if isinstance(body_or_rejection, Response):
+                    await body_or_rejection(scope, receive, secured_send)
+                else:
+                    with joining_trace(scope):
+                        await self._app(_as_get(scope), _BufferedReceive(body_or_rejection, receive), secured_send)
         except TimeoutError:
             # A TimeoutError that the application raised itself is not ours to answer.
             if not timeout.expired():
@@ -172,29 +169,49 @@ class SecurityMiddleware:
                 self._large_body_lock.release()
             _write_access_log(scope, secured_send.status, started_at)
 
+    async def _validate(self, scope: Scope, receive: Receive, cleanup: AsyncExitStack) -> bytes | Response:
+        """Return the whole body of an acceptable request, or the response that rejects the request."""
+        if (rejection := self._rejection_of(scope)) is not None:
+            return rejection
+        body = await self._read_body(scope, receive, cleanup)
+        if isinstance(body, Response):
+            return body
+        rejection = _body_rejection_of(scope, body)
+        return body if rejection is None else rejection
+
     # ------------------------------------------------------------------ reading
 
     async def _read_body(self, scope: Scope, receive: Receive, cleanup: AsyncExitStack) -> bytes | Response:
-        """Read the whole body within its size limit, or return the response that rejects it.
-
-        A body is held in one of three ways, so that memory stays bounded:
-
-        - A normal body is in memory, and counts toward `MAX_ARRIVING_BYTES` while it arrives.
-        - A large body for the API is in memory, and its request holds `_large_body_lock` until it ends.
-        - A large webhook goes to a temporary file, which `cleanup` releases when the request ends.
-        """
+        """Check the declared length and read the whole body, or return the response that rejects it."""
         content_length = Headers(scope=scope).get("content-length", "0")
         if not content_length.isdecimal() or not content_length.isascii():
             return http_problem(400, "Content-Length is not a number")
-        # Look up a higher limit only if it is needed. Twenty digits are enough, and `int` rejects very long numbers.
-        max_bytes = BODY_BYTES if int(content_length[:20]) <= BODY_BYTES else await self._max_body_bytes(scope)
-        if int(content_length[:20]) > max_bytes:
-            return error_response(
-                LimitExceededError("body of the request", int(content_length[:20]), "BODY_BYTES", max_bytes)
-            )
+        declared_bytes = int(content_length[:20])  # Twenty digits are enough, and `int` rejects very long numbers.
+        max_bytes = BODY_BYTES
+        if declared_bytes > BODY_BYTES:
+            max_bytes = await self._max_body_bytes(scope)
+        if declared_bytes > max_bytes:
+            return _too_large(declared_bytes, max_bytes)
+        return await self._receive_chunks(scope, receive, cleanup, max_bytes)
+
+    async def _receive_chunks(
+        self, scope: Scope, receive: Receive, cleanup: AsyncExitStack, max_bytes: int
+    ) -> bytes | Response:
+        """Receive a body of up to `max_bytes`, or return the response that rejects it.
+
+        The limit decides how the body is held, so that memory stays bounded:
+
+        - `WEBHOOK_BODY_BYTES`: in a temporary file, which `cleanup` releases when the request ends. A webhook's
+          signature covers the whole body, so its sender is unknown until the end.
+        - `LARGE_BODY_BYTES`: in memory. The request holds `_large_body_lock` until it ends.
+        - `BODY_BYTES`: in memory, and counted toward `MAX_ARRIVING_BYTES` while it arrives.
+
+        A chunked body declares no length. It begins with `BODY_BYTES`, and may get a higher limit when it exceeds that.
+        """
         chunks: list[bytes] = []
-        size = counted_bytes = 0
-        spooled: SpooledBody | None = None
+        file: SpooledBody | None = None
+        size = 0
+        counted_bytes = 0  # this request's share of `_arriving_bytes`
         try:
             while True:
                 message = await receive()
@@ -202,27 +219,30 @@ class SecurityMiddleware:
                     return http_problem(400, "the connection closed before the end of the request")
                 chunk = message.get("body", b"")
                 size += len(chunk)
-                # A chunked body declares no length, so it may turn out to need a higher limit only here.
                 if size > max_bytes and max_bytes == BODY_BYTES:
                     max_bytes = await self._max_body_bytes(scope)
                 if size > max_bytes:
-                    return error_response(LimitExceededError("body of the request", size, "BODY_BYTES", max_bytes))
-                # A webhook's signature covers the whole body, so its sender is unknown until the end. Move it to a
-                # file.
-                if spooled is None and max_bytes == WEBHOOK_BODY_BYTES:
-                    spooled = SpooledBody(self._spool, cleanup)
-                    spooled.append(b"".join(chunks))
-                    self._arriving_bytes -= counted_bytes
-                    chunks, counted_bytes = [], 0
-                is_counted = spooled is None and not scope.get(_HOLDS_LARGE_LOCK)
-                if is_counted:
+                    return _too_large(size, max_bytes)
+
+                if max_bytes == WEBHOOK_BODY_BYTES:
+                    if file is None:  # Move what has arrived so far out of memory.
+                        file = SpooledBody(self._spool, cleanup)
+                        file.append(b"".join(chunks))
+                        chunks.clear()
+                        self._arriving_bytes -= counted_bytes
+                        counted_bytes = 0
+                    file.append(chunk)
+                elif scope.get(_HOLDS_LARGE_LOCK):
+                    chunks.append(chunk)
+                else:
                     counted_bytes += len(chunk)
                     self._arriving_bytes += len(chunk)
-                if size > SMALL_BODY_BYTES and is_counted and self._arriving_bytes > MAX_ARRIVING_BYTES:
-                    return http_problem(503, "too many large requests at the same time", {"Retry-After": "1"})
-                (chunks if spooled is None else spooled).append(chunk)
+                    if size > SMALL_BODY_BYTES and self._arriving_bytes > MAX_ARRIVING_BYTES:
+                        return http_problem(503, "too many large requests at the same time", {"Retry-After": "1"})
+                    chunks.append(chunk)
+
                 if not message.get("more_body", False):
-                    return b"".join(chunks) if spooled is None else await spooled.read()
+                    return b"".join(chunks) if file is None else await file.read()
         except SpoolFullError as error:
             return http_problem(503, str(error), {"Retry-After": "1"})
         finally:
@@ -240,6 +260,7 @@ class SecurityMiddleware:
         if not scope["path"].startswith("/api/") or "authorization" not in request.headers:
             return BODY_BYTES
         try:
+            # Keep the principal in the request's state, so that the route does not authenticate a second time.
             principal = request.state.principal = await request.app.state.authenticator.identify(request)
         except OSProtocolError:
             return BODY_BYTES
@@ -255,10 +276,8 @@ class SecurityMiddleware:
         """Return the response that rejects a request for its headers, path or query; None if they are acceptable."""
         headers = Headers(scope=scope)
         try:
-            if (
-                len(scope["headers"]) > MAX_HEADERS
-                or sum(len(name) + len(value) for name, value in scope["headers"]) > MAX_HEADER_BYTES
-            ):
+            header_bytes = sum(len(name) + len(value) for name, value in scope["headers"])
+            if len(scope["headers"]) > MAX_HEADERS or header_bytes > MAX_HEADER_BYTES:
                 return http_problem(
                     431, f"too many headers: at most {MAX_HEADERS} headers and {MAX_HEADER_BYTES} bytes are allowed"
                 )
@@ -291,11 +310,12 @@ class SecurityMiddleware:
         """
         match = _HOST.match(hosts[0].lower()) if len(hosts) == 1 else None
         if match is not None:
-            name, port = match[1], match[2]
+            name, port = match.groups()
             if self._is_own_host(scope, name, None if port is None else int(port)):
                 return hosts[0].lower()
+        shown_host = hosts[0][:80] if hosts else ""
         raise NotPermittedError(
-            f"a request for host {(hosts or [''])[0][:80]!r}",
+            f"a request for host {shown_host!r}",
             "use this server",
             "if that is a name of the server, start it with --public-url URL, or add --allow-host NAME",
         )
@@ -315,27 +335,33 @@ class SecurityMiddleware:
             if allowed.lower() in (name, name if port is None else f"{name}:{port}"):
                 return True
         # ASGI provides the local address and port of the connection here. If the port is unknown, any port passes.
-        server = scope.get("server") or (None, None)
-        if (port or 80) != (server[1] or port or 80):
+        local_address, local_port = scope.get("server") or (None, None)
+        if local_port and (port or _DEFAULT_PORTS["http"]) != local_port:
             return False
         if name in _LOOPBACK_NAMES:
             return True
         if name.strip("[]") == self._settings.host.lower():
             return True
         # DNS cannot rebind an IP address, so the address that the client connected to is safe.
-        return _is_ip_address(name) and name.strip("[]") == server[0]
+        return _is_ip_address(name) and name.strip("[]") == local_address
 
     def _origins(self, host: str) -> set[str]:
         """Return the origins of the server's own pages: those of the requested host and of the public URL."""
         public = self._public_url
         is_secure = public.scheme == "https" and urlsplit(f"//{host}").hostname == public.hostname
-        origins = {f"{scheme}://{host}" for scheme in (("https",) if is_secure else ("http", "https"))}
+        origins = {f"https://{host}"}
+        if not is_secure:
+            origins.add(f"http://{host}")
         if public.netloc:
             origins.add(f"{public.scheme}://{public.netloc.lower()}")
         # Browsers omit the default port from an Origin header, so accept that spelling too.
         for scheme, port in _DEFAULT_PORTS.items():
             origins |= {origin.removesuffix(f":{port}") for origin in origins if origin.startswith(f"{scheme}:")}
         return origins
+
+
+def _too_large(size: int, max_bytes: int) -> Response:
+    return error_response(LimitExceededError("body of the request", size, "BODY_BYTES", max_bytes))
 
 
 def _is_ip_address(name: str) -> bool:
@@ -370,9 +396,9 @@ def _as_get(scope: Scope) -> Scope:
     if scope["method"] != "HEAD":
         return scope
     headers = [
-        header
-        for header in scope["headers"]
-        if header[0] != b"accept" or _EVENT_STREAM.encode() not in header[1].lower()
+        (name, value)
+        for name, value in scope["headers"]
+        if not (name == b"accept" and _EVENT_STREAM.encode() in value.lower())
     ]
     return {**scope, "method": "GET", "headers": headers}
 
@@ -431,7 +457,8 @@ class _SecuredSend:
             if self._has_code:  # keep the secret in the page's URL from the resources that it loads
                 headers["Referrer-Policy"] = "strict-origin"
             # Only static files and agent cards may be cached, and only if they succeed and set their own policy.
-            if not (self._is_cacheable and "cache-control" in headers and self.status < 400):
+            may_be_cached = self._is_cacheable and "cache-control" in headers and self.status < 400
+            if not may_be_cached:
                 headers["Cache-Control"] = "no-store"
             if headers.get("content-type", "").startswith(_EVENT_STREAM) or "content-disposition" in headers:
                 self._timeout.reschedule(None)

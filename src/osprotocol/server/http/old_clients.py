@@ -42,7 +42,8 @@ from osprotocol.protocol.events import Event, Page, StepRecord
 from osprotocol.protocol.http import RunDetail, StartBody
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.http.problems import MEDIA_TYPE, error_response
+from osprotocol.server.http.problems import MEDIA_TYPE as PROBLEM_JSON
+from osprotocol.server.http.problems import error_response
 from osprotocol.server.http.responses import API, JSON
 from osprotocol.server.state import ScopedState
 from osprotocol.workflow import known_workflows
@@ -130,7 +131,8 @@ def _is_typical_old_call(request: HttpRequest) -> bool:
     """
     path, query = request.url.path.removeprefix(API), request.url.query
     if path == "/events":
-        return query == "newest=true&limit=1" or (not query and "last-event-id" in request.headers)
+        resumes_stream = not query and "last-event-id" in request.headers
+        return query == "newest=true&limit=1" or resumes_stream
     return path == "/me" or (path.endswith("/logs") and query == "newest=true&limit=200")
 
 
@@ -146,8 +148,11 @@ def _release_of_post(path: str, body: bytes) -> str | None:
             return SECOND if re.search(rb'"headStartMs":[0-9]', options) else FIRST
     elif path.endswith("/retry"):
         return {b"{}": FIRST, b'{"again":false}': SECOND, b'{"again":true}': SECOND}.get(body)
-    elif path.endswith("/requests") and (gate := re.search(rb'"rejectThreshold":[0-9]+(\}|,"channels")', body)):
-        return FIRST if gate[1] == b"}" else SECOND
+    elif path.endswith("/requests"):
+        # "rejectThreshold" is the last option of 376b92e, and "channels" follows it in 62416b8.
+        gate = re.search(rb'"rejectThreshold":[0-9]+(?P<next>\}|,"channels")', body)
+        if gate is not None:
+            return FIRST if gate["next"] == b"}" else SECOND
     return None
 
 
@@ -156,6 +161,15 @@ class _Exchange:
 
     `receive` inspects the body for the release. When the response starts, `_begin` settles the release. A response that
     needs adapting is held back until its body is there, and `_finish` sends the rewritten form.
+
+    The *client's release* is the first of these that exists:
+
+    1. The release that this request reveals, by its User-Agent or its body.
+    2. The release in its cookie.
+    3. `_UNKNOWN`, if the request is typical of an old client.
+
+    The response is adapted to that release, with one exception. If neither 1 nor 2 names a release, and the token was
+    last used by 376b92e, the response is adapted to 376b92e. That is only a guess, so the cookie does not get it.
     """
 
     def __init__(self, request: HttpRequest, receive: Receive, send: Send) -> None:
@@ -166,20 +180,21 @@ class _Exchange:
         self._revealed_release = _RELEASE_BY_AGENT.get(request.headers["user-agent"])
         """The release that this request has revealed by its User-Agent or its body, if any."""
         self._client_release: str | None = None
-        """The release according to this client's own requests, which goes into its cookie; None if it does not seem
-        old."""
-        self._target_release: str | None = None
-        """The release that the response is adapted to; None leaves it unchanged.
-
-        It equals `_client_release`, unless the client has not revealed its release and its token was last used by
-        376b92e.
-        """
+        """The client's release, which goes into its cookie; None if it does not seem old. `_identify` sets it."""
+        self._is_guessed_first = False
+        """Whether the exception above applies. `_identify` sets it."""
         self._model: type[Wire] | None = None
         """The model of a JSON response that needs adapting; None for an error, or if nothing is adapted."""
         self._held_start: Message | None = None
         """The response's start message, held back until the length of the rewritten body is known."""
 
+    @property
+    def _target_release(self) -> str | None:
+        """The release that the response is adapted to; None leaves it unchanged."""
+        return FIRST if self._is_guessed_first else self._client_release
+
     async def receive(self) -> Message:
+        """Return the next message of the request, and note the release that its body reveals."""
         message, scope = await self._receive(), self._request.scope
         if message.get("body") and scope["method"] == "POST":
             self._revealed_release = self._revealed_release or _release_of_post(scope["path"], message["body"])
@@ -189,6 +204,7 @@ class _Exchange:
         return message
 
     async def send(self, message: Message) -> None:
+        """Send a message of the response, adapted if necessary."""
         if message["type"] == "http.response.start":
             await self._begin(message)
         elif self._held_start is not None:
@@ -204,7 +220,8 @@ class _Exchange:
     async def _begin(self, start: Message) -> None:
         """Handle the start of the response: identify the client, set its cookie, and send or hold back the message."""
         headers = MutableHeaders(scope=start)
-        if getattr(self._request.state, "principal", None) is not None:
+        is_authenticated = getattr(self._request.state, "principal", None) is not None
+        if is_authenticated:
             await self._identify()
             if self._client_release != self._cookie_release:
                 headers.append("Set-Cookie", f"{_COOKIE}={self._client_release}; Path=/; HttpOnly; SameSite=Strict")
@@ -212,27 +229,26 @@ class _Exchange:
         if content_type == JSON:
             # FastAPI stores the matched route in the scope. `responses_of` has declared its model for each status.
             self._model = self._request.scope["route"].responses.get(start["status"], {}).get("model")
-        if (self._model is not None or content_type == MEDIA_TYPE) and "content-length" in headers:
+        needs_adapting = self._model is not None or content_type == PROBLEM_JSON
+        # A response without a length is a streamed page, which `send` adapts item by item.
+        if needs_adapting and "content-length" in headers:
             self._held_start = start
         else:
             await self._send(start)
 
     async def _identify(self) -> None:
-        """Set `_client_release` and `_target_release`, and store a newly revealed release for the client's token."""
-        self._client_release = self._target_release = (
-            self._revealed_release
-            or self._cookie_release
-            or (_UNKNOWN if _is_typical_old_call(self._request) else None)
-        )
-        # The cookie names the release, so the database is not needed.
-        if self._revealed_release is None and self._client_release in (FIRST, SECOND):
-            return
+        """Settle the client's release. Store it for the token if it is revealed, or else consult the stored one."""
+        self._client_release = self._revealed_release or self._cookie_release
+        if self._client_release is None and _is_typical_old_call(self._request):
+            self._client_release = _UNKNOWN
+        if self._revealed_release is None and self._cookie_release in (FIRST, SECOND):
+            return  # The cookie names the release, so the database is not needed.
         state = ScopedState(self._request)
-        setting_name = f"client of {state.principal.via}"
+        setting_name = f"client of {state.principal.via}"  # `via` is "token ID"
         try:
             remembered = await state.services.settings.get(setting_name)
             if self._revealed_release is None:
-                self._target_release = FIRST if remembered == FIRST else self._client_release
+                self._is_guessed_first = remembered == FIRST
             # Only a stored `FIRST` has any effect, so `SECOND` is stored only to replace it.
             elif self._revealed_release != (remembered or SECOND):
                 await state.services.settings.set(setting_name, self._revealed_release)
@@ -298,7 +314,9 @@ class _Exchange:
         return b"".join([to_json(detail)[:-1], b',"result":', *parts, b"}"])
 
     def _adapt(self, model: type[Wire], data: dict[str, Any]) -> None:
+        """Adapt the parsed JSON of a response in place."""
         adapt(model, data, self._target_release)
+        # This changes user data, so a guessed release is not enough.
         if self._client_release == FIRST and model is Page[Event]:
             for event in data["items"]:
                 _unwrap_input(event)
@@ -318,13 +336,15 @@ def adapt(model: type[Wire], data: dict[str, Any], release: str | None) -> None:
     if model.__name__ in _NESTED_FIELDS:
         common_fields, added_fields = (names.split() for names in _NESTED_FIELDS[model.__name__])
         for name in data.keys() - common_fields:
-            if release == FIRST or name not in added_fields or data[name] == _defaults(model)[name]:
+            is_accepted = release != FIRST and name in added_fields
+            if not is_accepted or data[name] == _defaults(model)[name]:
                 del data[name]
     for name, nested_model in _nested_models(model).items():
         value = data.get(name)
-        for item in value if isinstance(value, list) else [value]:
-            if isinstance(item, dict):
-                adapt(nested_model, item, release)
+        nested_values = value if isinstance(value, list) else [value]
+        for nested in nested_values:
+            if isinstance(nested, dict):
+                adapt(nested_model, nested, release)
 
 
 def _use_first_values(model: type[Wire], data: dict[str, Any]) -> None:
@@ -427,4 +447,5 @@ def _restore_typed_text(value: Any, value_schema: Mapping[str, Any] | None, sche
         for branch in expand_branches([value_schema], schema)
         if not branch.keys() & {"$ref", "anyOf", "format"}
     }
-    return to_json(value).decode() if isinstance(value, int) and types - {"null"} == {"string"} else value
+    allows_only_text = types - {"null"} == {"string"}
+    return to_json(value).decode() if isinstance(value, int) and allows_only_text else value

@@ -8,7 +8,7 @@ bodies, permissions and the errors that all routes share.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 from fastapi import APIRouter, FastAPI
 from fastapi.openapi.utils import get_openapi
@@ -68,19 +68,17 @@ def responses_of(
         kind: an additional media type of the response, such as ``text/event-stream``.
     """
     responses: dict[int | str, dict[str, Any]] = {}
-    for code in (status, also):
-        if code is not None:
-            responses[code] = {"model": model} if model is not None else {}
-            if kind is not None:
-                # A route that also returns JSON keeps the plain text schema with which it was released.
-                is_only_stream = model is None and kind == "text/event-stream"
-                responses[code]["content"] = {kind: {"schema": _SSE_EVENT if is_only_stream else _TEXT}}
+    success_statuses = [status] if also is None else [status, also]
+    for success_status in success_statuses:
+        responses[success_status] = {} if model is None else {"model": model}
+        if kind is not None:
+            # A route that also returns JSON keeps the plain text schema with which it was released.
+            is_only_stream = model is None and kind == "text/event-stream"
+            responses[success_status]["content"] = {kind: {"schema": _SSE_EVENT if is_only_stream else _TEXT}}
     for error in sorted(set(errors), key=lambda error_type: error_type.code):
-        entry = responses.setdefault(
-            error.http_status,
-            {"description": "", **_PROBLEM},
-        )
-        entry["description"] += ("; " if entry["description"] else "") + f"`{error.code}`"
+        entry = responses.setdefault(error.http_status, {"description": "", **_PROBLEM})
+        separator = "; " if entry["description"] else ""
+        entry["description"] += f"{separator}`{error.code}`"
     return responses
 
 
@@ -138,11 +136,11 @@ def openapi_document(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, An
     document["servers"] = [{"url": "/"}]
     route_by_name = {route.name: route for router in routers for route in router.routes if isinstance(route, APIRoute)}
     models: set[type[BaseModel]] = {Problem, Part, StreamItem}  # live streams send the last two
-    for path, operation_by_method in document["paths"].items():
+    for operation_by_method in document["paths"].values():
         for method, operation in operation_by_method.items():
             # `api_router` makes a route's name its operation id.
             route = route_by_name[operation["operationId"]]
-            _complete_operation(operation, route, path, method, models)
+            _complete_operation(operation, route, method, models)
     schemas = document.setdefault("components", {}).setdefault("schemas", {})
     # Drop FastAPI's own error models, because the server sends a `Problem` instead.
     for unused in ("HTTPValidationError", "ValidationError"):
@@ -172,20 +170,25 @@ def permission_of(route: APIRoute) -> Permission:
     return Permission(permissions[0])
 
 
-def body_of(route: APIRoute) -> tuple[type[BaseModel], bool] | None:
+class _Body(NamedTuple):
+    """The body that a route takes."""
+
+    model: type[BaseModel]
+    is_optional: bool
+
+
+def body_of(route: APIRoute) -> _Body | None:
     """Return the model of a route's body and whether the body is optional; None if the route takes no body.
 
     `json_body` in `responses.py` has stored both on the route's dependency function.
     """
     for dependency in route.dependant.dependencies:
         if hasattr(dependency.call, "body_model"):
-            return dependency.call.body_model, dependency.call.body_is_optional  # type: ignore[union-attr]
+            return _Body(dependency.call.body_model, dependency.call.body_is_optional)  # type: ignore[union-attr]
     return None
 
 
-def _complete_operation(
-    operation: dict[str, Any], route: APIRoute, path: str, method: str, models: set[type[BaseModel]]
-) -> None:
+def _complete_operation(operation: dict[str, Any], route: APIRoute, method: str, models: set[type[BaseModel]]) -> None:
     """Add the summary, permission, body and shared errors to a route's OpenAPI operation, in place.
 
     The model of the body is added to `models`, so that the caller generates its schema.
@@ -202,10 +205,12 @@ def _complete_operation(
     body = body_of(route)
     if body is not None:
         description_by_status |= _BODY_ERRORS
-        # `body` is the model and whether it is optional.
-        models.add(body[0])
-        schema = {"$ref": f"#/components/schemas/{body[0].__name__}"}
-        operation["requestBody"] = {"required": not body[1], "content": {"application/json": {"schema": schema}}}
+        models.add(body.model)
+        schema = {"$ref": f"#/components/schemas/{body.model.__name__}"}
+        operation["requestBody"] = {
+            "required": not body.is_optional,
+            "content": {"application/json": {"schema": schema}},
+        }
     if method == "post":
         operation.setdefault("parameters", []).append(_IDEMPOTENCY_KEY_PARAMETER)
     for status, description in description_by_status.items():

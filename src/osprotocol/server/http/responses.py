@@ -66,7 +66,8 @@ _log = logging.getLogger("osprotocol.server")
 def reply(content: BaseModel | bytes, status: int = 200, location: str | None = None) -> Response:
     """Return a model or raw JSON as a response. `location` is the path of a created resource, relative to `API`."""
     body = content if isinstance(content, bytes) else json_with_notes(content)
-    return Response(body, status, None if location is None else {"Location": url(API + location)}, JSON)
+    headers = None if location is None else {"Location": url(API + location)}
+    return Response(body, status, headers, media_type=JSON)
 
 
 def reply_items(items: Iterable[BaseModel], next_cursor: str | None = None) -> Response:
@@ -98,8 +99,10 @@ async def run_detail_json(engine: Engine, update: Update) -> bytes:
 
     For a result over MAX_INLINE_BYTES, only the preview is sent.
     """
-    run, requests = update.read(), b",".join([json_with_notes(request) for request in update.requests()])
-    result_json, large_json = b"null" if update.result is None else update.result.encode(), b"null"
+    run = update.read()
+    requests = b",".join([json_with_notes(request) for request in update.requests()])
+    result_json = b"null" if update.result is None else update.result.encode()
+    large_json = b"null"
     # A large result is stored separately. The run has only a preview, and a reference with the digest and size.
     preview_value, reference = preview(update.result) if has_large_value(update.result) else (None, None)
     if reference is not None:
@@ -108,7 +111,8 @@ async def run_detail_json(engine: Engine, update: Update) -> bytes:
             try:
                 result_json = b"".join([part async for part in engine.read_value(update.run_id, reference.digest)])
             except CorruptDatabaseError as error:
-                run, result_json = run.model_copy(update={"damaged": str(error)}), b"null"
+                run = run.model_copy(update={"damaged": str(error)})
+                result_json = b"null"
     # Append the further fields to the run's JSON object, in place of its closing brace.
     detail = b'%b,"requests":[%b],"result":%b,"large":%b}' % (json_of(run)[:-1], requests, result_json, large_json)
     return with_notes(detail, {"/result": result_json})
@@ -142,7 +146,7 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
         content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
         if raw and content_type != JSON:
             raise InvalidOptionError("Content-Type", f"must be {JSON}, not {content_type or 'empty'}")
-        if not (optional and not raw):
+        if raw or not optional:
             # Parse only to reject malformed or oversized JSON with our own errors. pydantic reads the bytes again.
             parse(raw, "body", limit=LARGE_BODY_BYTES, limit_name="BODY_BYTES")
         try:
@@ -164,7 +168,11 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
 
 
 def _with_type_metadata(body: B, raw: bytes) -> B:
-    """Wrap a body's values in `ValueWithMetadata` where a client sent type metadata, in `notes` or as whitespace."""
+    """Wrap a body's values in `ValueWithMetadata` where a client sent type metadata, in `notes` or as whitespace.
+
+    The metadata is keyed by the JSON Pointer of its value, such as ``/input``. A body holds either one value, or a list
+    of values in the field `LIST_FIELD`.
+    """
     fields = vars(body)
     if NOTES not in fields:
         return body  # Only a model that holds user values has this field.
@@ -191,9 +199,8 @@ def _idempotency_key_of(request: Request) -> str | None:
     key = request.headers.get(KEY_HEADER)
     if key is None:
         return None
-    if not 0 < len(key) <= limits.IDEMPOTENCY_KEY_CHARACTERS or any(
-        ord(character) not in _PRINTABLE_ASCII for character in key
-    ):
+    has_valid_length = 0 < len(key) <= limits.IDEMPOTENCY_KEY_CHARACTERS
+    if not has_valid_length or any(ord(character) not in _PRINTABLE_ASCII for character in key):
         raise InvalidOptionError(
             KEY_HEADER, f"must be 1 to {limits.IDEMPOTENCY_KEY_CHARACTERS} printable ASCII characters"
         )
@@ -235,7 +242,7 @@ async def execute_once(
     if call.key is None:
         with acting_as(state.principal):
             return await execute()
-    # A key is valid for one user, method and path.
+    # A key is valid for one user, method and path. `routes/operations.py` splits this text again.
     scoped_key = "\n".join((state.principal.name, call.target, call.key))
     # Include the workflows that the caller is limited to, so that a token with other access does not get this response.
     workflows = "" if state.principal.workflows is None else ",".join(sorted(state.principal.workflows))
@@ -254,6 +261,7 @@ async def execute_once(
             else:
                 await _store_response(state, scoped_key, digest, response)
                 return response
+        # The request is a repetition. `stored` has no response if only the key was committed, or it was too large.
         if stored.digest != digest:
             raise DuplicateRequestError(call.key, "was already used for another request")
         if stored.status is None or stored.body is None:

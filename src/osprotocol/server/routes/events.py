@@ -2,7 +2,7 @@
 
 The ``Accept`` header selects the form. An event has two positions: its *number* within its run, and its *cursor* among
 the events of all runs. Routes for a single run use numbers, and ``/events`` uses cursors. The routes here only set up a
-stream; `streaming/stream.py` sends it.
+stream; `streaming/stream.py` sends it. In the engine's reads, a negative limit selects that many of the newest items.
 
 A route's docstring is its description in the OpenAPI document. `principal` is the authenticated caller; declaring that
 parameter checks the permission.
@@ -111,11 +111,11 @@ async def _open_stream(
         hub,
         state.engine,
         subscription,
-        lambda: authenticator.wait_for_rights_change(request, state.principal, hub.intervals.recheck_s),
-        authenticator.make_rights_check(request, state.principal),
-        after,
-        None if run is None else run.status,
-        logs_after,
+        rights_change=lambda: authenticator.wait_for_rights_change(request, state.principal, hub.intervals.recheck_s),
+        is_unchanged=authenticator.make_rights_check(request, state.principal),
+        after=after,
+        status=None if run is None else run.status,
+        logs_after=logs_after,
         previews="return=minimal" in request.headers.get("prefer", ""),
     )
 
@@ -143,17 +143,17 @@ async def list_run_events(
         if update.status.is_final and last_event_id == str(update.event) and "authorization" not in request.headers:
             return Response(status_code=204)
         if logs_after is None:
-            # Start after the newest line. A negative limit selects the newest items.
+            # Start after the newest line.
             lines = await engine.logs(update.run_id, 0, -1)
             logs_after = lines[-1].number if lines else 0
-        return await _open_stream(
-            state, request, update, update.event, _resume_position(last_event_id, after), logs_after
-        )
+        after = _resume_position(last_event_id, after)
+        return await _open_stream(state, request, run=update, newest=update.event, after=after, logs_after=logs_after)
     stored = await engine.read_events(update.run_id, after, -limit if newest else limit)
     events = stored if newest else _trim_to_page_bytes(stored)
+    may_have_more = len(stored) == limit or len(events) < len(stored)
+    last_number = events[-1].number if events else after
     # With `newest`, there is always a cursor, so that the client can continue from it with a stream.
-    has_next_cursor = newest or len(stored) == limit or len(events) < len(stored)
-    return reply_whole_items(engine, events, str(events[-1].number if events else after) if has_next_cursor else None)
+    return reply_whole_items(engine, events, str(last_number) if newest or may_have_more else None)
 
 
 @router.get(
@@ -174,7 +174,7 @@ async def stream_run(
     Without ``Accept: text/event-stream``, the response ends after the items that exist now.
     """
     run, cursor = await state.engine.get(run_id), last_event_id or after
-    number = parse_cursor(cursor, run.run_id, run.event).event
+    number = parse_cursor(cursor, run.run_id, run.event).event  # of the event that the client has reached
     # If a reconnecting client has already received the event that ended the run, stop it from reconnecting again.
     if last_event_id and run.status.is_final and _wants_stream(request):
         events = await state.engine.read_events(run.run_id, number - 1, 1)
@@ -183,12 +183,10 @@ async def stream_run(
     authenticator, hub = authenticator_of(request), state.hub
     rights_change = partial(authenticator.wait_for_rights_change, request, principal, hub.intervals.recheck_s)
     subscription = await hub.subscribe(principal, run.run_id)
-    # The last argument, `after`, is unused here, because an `ItemStream` resumes from its `cursor`.
-    response = ItemStream(
-        hub, state.engine, subscription, rights_change, authenticator.make_rights_check(request, principal), 0
+    is_unchanged = authenticator.make_rights_check(request, principal)
+    return ItemStream(
+        hub, state.engine, subscription, rights_change, is_unchanged, cursor=cursor, waits=_wants_stream(request)
     )
-    response.cursor, response.waits = cursor, _wants_stream(request)
-    return response
 
 
 @router.get("/events", responses=responses_of(Page[Event], *READ_ERRORS, kind=MEDIA_TYPE))
@@ -203,15 +201,14 @@ async def list_events(
 ) -> Response:
     """List events of all runs, oldest first. ``Accept: text/event-stream`` adds live events."""
     if _wants_stream(request):
-        return await _open_stream(
-            state, request, None, await state.hub.newest_cursor(), _resume_position(last_event_id, after)
-        )
+        newest_cursor = await state.hub.newest_cursor()
+        after = _resume_position(last_event_id, after)
+        return await _open_stream(state, request, run=None, newest=newest_cursor, after=after)
     engine = state.engine
     if newest:
         stored = await engine.read_events(None, 0, -limit)
-        return reply_whole_items(
-            engine, await state.hub.visible_events(principal, stored), str(stored[-1].cursor if stored else 0)
-        )
+        events = await state.hub.visible_events(principal, stored)
+        return reply_whole_items(engine, events, next_cursor=str(stored[-1].cursor if stored else 0))
     # All events of a page may be hidden from the caller. Skip such pages, but only up to a limit, and then return an
     # empty page with a cursor.
     for _ in range(_MAX_PAGES_SCANNED):
@@ -219,9 +216,9 @@ async def list_events(
         fitting = _trim_to_page_bytes(stored)
         events = await state.hub.visible_events(principal, fitting)
         after = fitting[-1].cursor if fitting else after
-        # This is the last page and nothing was cut from it, so there is no next cursor.
-        if len(fitting) == len(stored) < limit:
-            return reply_whole_items(engine, events)
+        is_last_page = len(stored) < limit and len(fitting) == len(stored)
+        if is_last_page:
+            return reply_whole_items(engine, events, next_cursor=None)
         if events:
             return reply_whole_items(engine, events, str(after))
     return reply_items((), str(after))

@@ -51,6 +51,11 @@ router = api_router("operations")
 T = TypeVar("T")
 _MAX_CONCURRENT_ITEMS = 20
 """How many items of a bulk request are processed concurrently."""
+_CLIENT_KEY_LINE = 2
+"""The index of the client's Idempotency-Key among the lines of an item's `reply_key`.
+
+`execute_once` joins the user, the method with the path, and the client's key. `for_each_item` appends the item's id.
+"""
 
 
 def _reply_removed(removed: Removed) -> Response:
@@ -64,17 +69,15 @@ async def for_each_item(ids: Iterable[str], principal: Principal, action: Callab
     `DuplicateRequestError` for an item that an earlier request has already changed.
     """
     # `acting` is the context variable in which `acting_as` passes the caller and the Idempotency-Key to the engine.
-    request_actor = acting.get()
+    actor = acting.get()
+    request_key = None if actor is None else actor.reply_key
+    request_digest = "" if actor is None else actor.reply_digest
     semaphore = asyncio.Semaphore(_MAX_CONCURRENT_ITEMS)
 
     async def run_item(item_id: str) -> T:
-        item_key = (
-            None
-            if request_actor is None or request_actor.reply_key is None
-            else f"{request_actor.reply_key}\n{item_id}"
-        )
+        item_key = None if request_key is None else f"{request_key}\n{item_id}"
         async with semaphore:
-            with acting_as(principal, item_key, "" if request_actor is None else request_actor.reply_digest):
+            with acting_as(principal, item_key, request_digest):
                 return await action(item_id)
 
     return list(await asyncio.gather(*(run_item(item_id) for item_id in dict.fromkeys(ids))))
@@ -96,7 +99,7 @@ async def steer_many(
         raise e.InvalidOptionError("cursor", "can only be used with a limit")
 
     async def execute() -> Response:
-        ids, next_cursor = (body.run_ids, None) if body.run_ids is not None else await _select_run_ids(state, body)
+        ids, next_cursor = await _select_run_ids(state, body)
         results = await control_runs(state, body, ids)
         # Cancelling a parent on an earlier page has cancelled its children too. Report those as cancelled, not as
         # errors.
@@ -104,7 +107,7 @@ async def steer_many(
             results = [await cancelled_with_parent(state.unscoped.engine, result) for result in results]
         return reply(BulkResults(items=tuple(results), next_cursor=next_cursor))
 
-    return await execute_once(state, call, execute, _reject_repeat(call))
+    return await execute_once(state, call, execute, rebuild=_reject_repeat(call))
 
 
 async def control_runs(
@@ -118,13 +121,8 @@ async def control_runs(
     command = _command_of(body, state.principal.name, again)
     result_by_id = {result.run_id: result async for result in steer(state.engine, run_ids, command)}
     duplicate_ids = [result.run_id for result in result_by_id.values() if result.code == e.DuplicateRequestError.code]
-    result_by_id.update(
-        zip(
-            duplicate_ids,
-            await for_each_item(duplicate_ids, state.principal, partial(_result_of_duplicate, state, body)),
-            strict=True,
-        )
-    )
+    current_results = await for_each_item(duplicate_ids, state.principal, partial(_result_of_duplicate, state, body))
+    result_by_id.update(zip(duplicate_ids, current_results, strict=True))
     return [result_by_id[run_id] for run_id in dict.fromkeys(run_ids)]
 
 
@@ -146,16 +144,15 @@ def _reject_repeat(call: WriteRequest[Any]) -> Callable[[str | None], Awaitable[
 
 
 async def _select_run_ids(state: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
-    """Return the ids of the runs that the body's filter selects, and the cursor of the next page, if there is one.
+    """Return the ids that the body lists or that its filter selects, and the cursor of the next page, if there is one.
 
     Without a limit, all matching runs are returned.
     """
+    if body.run_ids is not None:
+        return body.run_ids, None
     filter_fields = dict(body.filter or FilterBody())
-    selector = RunSelector(
-        state.engine,
-        _command_of(body, state.principal.name),
-        Filter(parent_id=filter_fields.pop("parent"), **filter_fields),
-    )
+    filter_fields["parent_id"] = filter_fields.pop("parent")  # the only field that `Filter` names differently
+    selector = RunSelector(state.engine, _command_of(body, state.principal.name), Filter(**filter_fields))
     if body.limit is None:
         return [run.id for run in await selector.all()], None
     runs, next_cursor = await selector.page(body.limit, body.cursor, state.unscoped.engine.find)
@@ -175,8 +172,7 @@ async def _check_same_request(state: ScopedState) -> None:
     assert actor.reply_key is not None
     stored = await state.services.idempotency.find_response(actor.reply_key)
     if stored is None or stored.digest != actor.reply_digest:
-        # The lines of `reply_key` are the user, the method and path, the client's key, and the item's id.
-        client_key = actor.reply_key.split("\n")[2]
+        client_key = actor.reply_key.split("\n")[_CLIENT_KEY_LINE]
         raise e.DuplicateRequestError(client_key, "was already used for another request")
 
 
@@ -209,7 +205,7 @@ async def vote_many(
         )
         return reply(BulkVoteResults(items=tuple(results)))
 
-    return await execute_once(state, call, execute, _reject_repeat(call))
+    return await execute_once(state, call, execute, rebuild=_reject_repeat(call))
 
 
 async def cast_bulk_vote(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> BulkVoteResult:
@@ -246,7 +242,7 @@ async def prune_runs(
         pruned = await state.client._prune(body.older_than, body.workflow, body.labels, bool(body.started))
         return _reply_removed(pruned)
 
-    return await execute_once(state, call, execute, lambda _: execute())
+    return await execute_once(state, call, execute, rebuild=lambda _: execute())
 
 
 @router.get("/workers", responses=responses_of(Page[WorkerInfo], *READ_ERRORS))

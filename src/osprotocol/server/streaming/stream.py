@@ -108,13 +108,11 @@ class EventStream(Response):
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Send the response until either side ends the stream. Starlette calls this as an ASGI application."""
-        coroutines = (
-            self._send_all(send),
-            _wait_for_disconnect(receive),
-            self._wait_for_rights_change(),
-            self._subscription.finished.wait(),
-        )
-        tasks = sending, disconnected, rights_changed, _ = [start_task(coroutine) for coroutine in coroutines]
+        sending = start_task(self._send_all(send))
+        disconnected = start_task(_wait_for_disconnect(receive))
+        rights_changed = start_task(self._wait_for_rights_change())
+        finished = start_task(self._subscription.finished.wait())
+        tasks = [sending, disconnected, rights_changed, finished]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             self._subscription.finish()
@@ -169,7 +167,8 @@ class EventStream(Response):
             async for chunk in self._catch_up():
                 yield chunk
             sent_at = monotonic_s()
-            async for chunk in self._follow_all_runs() if self._run_id is None else self._follow_run(self._run_id):
+            live_chunks = self._follow_all_runs() if self._run_id is None else self._follow_run(self._run_id)
+            async for chunk in live_chunks:
                 # The live generators yield an empty chunk when they have nothing to send, which allows for a heartbeat.
                 if chunk or monotonic_s() - sent_at >= self._hub.intervals.heartbeat_s:
                     yield chunk or HEARTBEAT
@@ -201,7 +200,7 @@ class EventStream(Response):
                 # Neither reading from SQLite nor sending to a fast client suspends this task, so a long history would
                 # block the event loop. Sleeping as long as the page took limits it to half of the loop's time.
                 await asyncio.sleep(took_s)
-            elif self._subscription.go_live():
+            elif self._subscription.go_live():  # false if the buffer has overflowed meanwhile, so read on
                 return
 
     async def _follow_all_runs(self) -> AsyncIterator[bytes]:
@@ -214,17 +213,21 @@ class EventStream(Response):
         """Yield the run's events and new log lines from now on, until it ends. A chunk may be empty."""
         # Log lines do not pass through the hub, so they are polled: often while the run is active, and rarely while it
         # is idle. The first poll is immediate.
-        pace, polled_at, poll_s = self._hub.intervals, 0.0, 0.0
+        pace = self._hub.intervals
+        polled_at = 0.0
+        poll_s = 0.0
         while self._status not in FINAL_STATUSES:
             if self._subscription.finished.is_set():
                 return
             async for chunk in self._encode_batch(await self._next_batch(poll_s)):
-                poll_s = pace.log_s if chunk else poll_s
+                if chunk:
+                    poll_s = pace.log_s
                 yield chunk
             if monotonic_s() - polled_at >= poll_s:
                 polled_at = monotonic_s()
                 log_chunk = await self._new_log_frames(run_id)
-                poll_s = pace.log_s if log_chunk or self._status is RunStatus.IN_PROGRESS else pace.idle_log_s
+                is_active = bool(log_chunk) or self._status is RunStatus.IN_PROGRESS
+                poll_s = pace.log_s if is_active else pace.idle_log_s
                 yield log_chunk
         # The run has ended. Send its last log lines, which are stored with a short delay, and its last parts before the
         # end frame.
@@ -251,20 +254,21 @@ class EventStream(Response):
 
         This also advances `_after` past the batch and updates `_status`, so the caller must send the result.
         """
-        of_run, principal = self._run_id is not None, self._subscription.principal
+        of_run = self._run_id is not None
+        principal = self._subscription.principal
         position = attrgetter("number" if of_run else "cursor")
         if not batch.entries or position(batch.entries[-1]) <= self._after:
             return EventBatch([])
-        previous_after, self._after = self._after, position(batch.entries[-1])
-        # Build a new batch only if some events were already sent, or the principal is limited to certain workflows.
-        # Otherwise keep the hub's batch, whose encoded bytes are shared with other streams.
-        if position(batch.entries[0]) <= previous_after or principal.workflows is not None:
-            batch = EventBatch(
-                await self._hub.visible_events(
-                    principal, [entry for entry in batch.entries if position(entry) > previous_after]
-                )
-            )
-        if principal.workflows is not None:
+        sent_up_to = self._after
+        self._after = position(batch.entries[-1])
+        has_sent_events = position(batch.entries[0]) <= sent_up_to
+        is_limited = principal.workflows is not None  # The principal may see only certain workflows.
+        # Keep the hub's batch if possible, because its encoded bytes are shared with other streams.
+        if has_sent_events or is_limited:
+            unsent = [entry for entry in batch.entries if position(entry) > sent_up_to]
+            batch = EventBatch(await self._hub.visible_events(principal, unsent))
+        if is_limited:
+            # A visible event may still refer to a hidden run.
             batch = EventBatch([await entry.scoped(self._scope) for entry in batch.entries])
         if of_run:
             self._status = next((entry.status for entry in reversed(batch.entries) if entry.status), self._status)
@@ -303,24 +307,40 @@ class ItemStream(EventStream):
 
     This class reuses the lifecycle and the rights checks of `EventStream`, but not its events. `_send_parts` sends all
     items, and `_chunks` only adds heartbeats. The subscription only counts against the limit on open streams and
-    signals the end. The route sets `cursor` and `waits` after construction.
+    signals the end.
+
+    Args:
+        cursor: the cursor of the last item that the client has; None to start from the beginning.
+        waits: whether to wait for further items. If false, the response ends after the items that already exist.
     """
 
-    cursor: str | None = None
-    """The cursor of the last item that the client has; None to start from the beginning."""
-    waits = True
-    """Whether to wait for further items. If false, the response ends after the items that already exist."""
+    def __init__(
+        self,
+        hub: Hub,
+        engine: Engine,
+        subscription: Subscription,
+        rights_change: Callable[[], Coroutine[Any, Any, object]],
+        is_unchanged: Callable[[], Awaitable[bool]],
+        *,
+        cursor: str | None,
+        waits: bool,
+    ) -> None:
+        # `after` is unused, because this stream resumes from `cursor`.
+        super().__init__(hub, engine, subscription, rights_change, is_unchanged, after=0)
+        self._cursor = cursor
+        self._waits = waits
 
     async def _send_parts(self, run_id: str, send: Send) -> None:
-        """Send the items, and an ``end`` frame if the run has ended. Then end the stream."""
+        """Send the items instead of only the parts, and an ``end`` frame if the run has ended. Then end the stream."""
         try:
-            async with aclosing(self._engine.stream_items(run_id, self.cursor)) as batches:
+            async with aclosing(self._engine.stream_items(run_id, self._cursor)) as batches:
                 async for items in batches:
                     self._hub.sent += len(items)
                     if items:
                         await self._send(send, item_frames(items))
                     # An empty batch means that there are no more items for now.
-                    if self._subscription.finished.is_set() or not (items or self.waits):
+                    is_done = not items and not self._waits
+                    if is_done or self._subscription.finished.is_set():
                         return
             await self._send(send, control_frame("end", status=(await self._engine.get(run_id)).status))
         except RunNotFoundError:
@@ -331,7 +351,7 @@ class ItemStream(EventStream):
             self._subscription.finish()
 
     async def _chunks(self) -> AsyncIterator[bytes]:
-        """Yield heartbeats until the stream ends."""
+        """Yield only heartbeats, instead of events, until the stream ends."""
         while not self._subscription.finished.is_set():
             try:
                 await asyncio.wait_for(self._subscription.finished.wait(), self._hub.intervals.heartbeat_s)

@@ -77,7 +77,7 @@ async def show_sign_in(request: Request, state: RequestState) -> Response:
             # The visitor may have a session whose cookie the browser omitted. A reload from our own page sends it.
             reload_path = f"/sign-in?{urlencode({'next': next_path, 'again': 1})}"
             return await render_sign_in(request, next_path, headers={"Refresh": f"0; url={url(reload_path)}"})
-        account = authenticator_of(request).company.proxy_account(request)
+        account = authenticator_of(request).sso.proxy_account(request)
         if account is not None:
             authenticator_of(request).rate_limiter.spend("sign-ins with a company account", account.subject)
             return await sign_in_with_account(request, state, account, next_path, "proxy")
@@ -140,7 +140,7 @@ async def sign_in_with_account(
         NotPermittedError: the person may not sign in; the error says why. `SingleSignOn.sign_in` lists further errors.
     """
     authenticator = authenticator_of(request)
-    name = await authenticator.company.sign_in(account, via)
+    name = await authenticator.sso.sign_in(account, via)
     # `sign_in` sets the user's roles from the account's groups, so open event streams must check their permissions
     # again.
     authenticator.notify_rights_changed()
@@ -208,7 +208,7 @@ async def render_sign_in(
         status: the HTTP status of the response.
         headers: more headers of the response.
     """
-    sso_url = authenticator_of(request).company.sign_in_url
+    sso_url = authenticator_of(request).sso.sign_in_url
     return await render(
         request,
         "sign_in.html",

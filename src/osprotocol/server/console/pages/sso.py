@@ -44,7 +44,7 @@ async def _begin_visit(request: Request, provider: Provider, next_path: str, dro
 
     `dropped_scopes` is how many optional OAuth scopes to leave out, because the provider has rejected earlier visits.
     """
-    visits = authenticator_of(request).company.flow_cookies
+    visits = authenticator_of(request).sso.flow_cookies
     visit = visits.begin(next_path, dropped_scopes)
     try:
         response = redirect(await provider.authorization_url(visit))
@@ -58,7 +58,7 @@ async def _begin_visit(request: Request, provider: Provider, next_path: str, dro
 async def come_back(request: Request, state: RequestState) -> Response:
     """Handle the provider's callback: sign in the user whose account it confirms, or show why that failed."""
     provider, authenticator = _rate_limited_provider(request), authenticator_of(request)
-    visit = authenticator.company.flow_cookies.find(request)
+    visit = authenticator.sso.flow_cookies.find(request)
     if visit is None:
         return await render_sign_in(request, "/", problem=_NO_VISIT_MESSAGE, status=401)
     next_path = safe_next_path(visit.next_path)
@@ -71,7 +71,7 @@ async def come_back(request: Request, state: RequestState) -> Response:
         return await _begin_visit(request, provider, next_path, visit.dropped_scopes + 1)
     except OSProtocolError as error:
         response = await _render_failure(request, next_path, error)
-    authenticator.company.flow_cookies.end(response)
+    authenticator.sso.flow_cookies.end(response)
     return response
 
 
@@ -81,10 +81,10 @@ def _rate_limited_provider(request: Request) -> Provider:
     The response is a 404 if no provider is configured.
     """
     authenticator = authenticator_of(request)
-    if authenticator.company.provider is None:
+    if authenticator.sso.provider is None:
         raise HTTPException(404)
     authenticator.rate_limiter.spend("sign-ins with a company account", authenticator.client_address(request))
-    return authenticator.company.provider
+    return authenticator.sso.provider
 
 
 async def _render_failure(request: Request, next_path: str, error: OSProtocolError) -> Response:
