@@ -74,7 +74,9 @@ class Users:
 
         Survives a crash: the user with its audit record, or neither.
         """
-        new_roles, user_identity, new_groups = check_roles(roles), check_user_name(name), check_groups(groups)
+        new_roles = check_roles(roles)
+        user_identity = check_user_name(name)
+        new_groups = check_groups(groups)
         allowed_workflows = None if workflows is None else _check_workflows(workflows)
 
         def add(transaction: Transaction) -> UserInfo:
@@ -88,9 +90,12 @@ class Users:
             if allowed_workflows is not None:
                 transaction.execute("set_workflows", key, encode(allowed_workflows))
             detail = {"user": name, "roles": new_roles, "password": password_hash is not None}
-            detail |= {"groups": new_groups} if new_groups else {}
-            detail |= {"workflows": allowed_workflows} if allowed_workflows else {}
-            detail |= {"account": account} if account else {}
+            if new_groups:
+                detail["groups"] = new_groups
+            if allowed_workflows:
+                detail["workflows"] = allowed_workflows
+            if account:
+                detail["account"] = account
             transaction.audit("user.add", acting.get(), None, detail, by=by)
             return load_user(transaction, key)
 
@@ -161,7 +166,9 @@ class Users:
             if account is not None:
                 _reserve_account(transaction, key, account)
                 retire_address(transaction, user, identity(account), keeps_rights=False)
-                detail |= {"account": account} | ({"accountBefore": user.account} if user.account else {})
+                detail["account"] = account
+                if user.account:
+                    detail["accountBefore"] = user.account
             if password_hash is not None:
                 transaction.execute("set_password", key, password_hash)
                 detail["password"] = True
@@ -174,7 +181,8 @@ class Users:
             if disabled or account is not None:
                 # Leave none of the user's Slack accounts confirmed.
                 set_confirmed(transaction, user.name, (), by=by)
-            if new_roles not in (None, user.roles) or account is not None:
+            has_other_roles = new_roles is not None and new_roles != user.roles
+            if has_other_roles or account is not None:
                 transaction.execute("close_answer_links", key)
             # This read sees the changes above, and raising rolls them back.
             users = map(user_of_row, transaction.rows("all_users"))

@@ -123,10 +123,8 @@ class NotificationMessage(NamedTuple):
     @property
     def text(self) -> str:
         """The body as plain text."""
-        return (
-            "\n\n".join((*map(str, self.paragraphs), f"{self.button}: {self.link}", "\n".join(self.notes))).rstrip()
-            + "\n"
-        )
+        blocks = (*map(str, self.paragraphs), f"{self.button}: {self.link}", "\n".join(self.notes))
+        return "\n\n".join(blocks).rstrip() + "\n"
 
     def escaped(self, escape: Callable[[str], str]) -> NotificationMessage:
         """Return a copy with `escape` applied to the paragraphs and notes, but not to the subject or the links."""
@@ -145,25 +143,32 @@ class NotificationMessage(NamedTuple):
         return str(_HTML_PAGE.format(paragraphs, self.link, self.button, Markup("<br>").join(self.notes)))
 
 
-def compose_message(digest: Digest, address: str, links: Sequence[str]) -> NotificationMessage:
+def compose_message(digest: Digest, server_url: str, links: Sequence[str]) -> NotificationMessage:
     """Return the message for a digest.
 
     Args:
         digest: has at least one request, result or problem.
-        address: the server's URL.
+        server_url: the server's URL.
         links: the links to the first requests of the digest, in the same order. A single request must have one.
     """
     if digest.size > 1:
-        return _digest_message(digest, address, links)
+        return _digest_message(digest, server_url, links)
     if digest.problems:
-        return _problem_message(digest, address)
-    return _request_message(digest, links[0]) if digest.requests else _result_message(digest, address)
+        return _problem_message(digest, server_url)
+    return _request_message(digest, links[0]) if digest.requests else _result_message(digest, server_url)
 
 
-def compose_test_message(address: str, at: int) -> NotificationMessage:
+def compose_test_message(server_url: str, at: int) -> NotificationMessage:
     """Return the message that tests a channel."""
     text = "This is a test. Notifications of requests arrive here."
-    return NotificationMessage("Test notification", (text,), f"{address}/settings", "Change your settings", (), at)
+    return NotificationMessage(
+        subject="Test notification",
+        paragraphs=(text,),
+        link=f"{server_url}/settings",
+        button="Change your settings",
+        notes=(),
+        at=at,
+    )
 
 
 # ------------------------------------------------------------------------ one request
@@ -177,14 +182,14 @@ def _request_message(digest: Digest, link: str) -> NotificationMessage:
     if is_reminder:
         paragraphs.insert(0, "This request still needs your answer.")
     return NotificationMessage(
-        subject_of(request, digest.at),
-        tuple(paragraphs),
-        link,
-        "Look and decide" if request.kind == "approval" else "Look and answer",
-        (*request_notes(request, workflow, digest.at), _recipient_note(digest, slot)),
-        digest.at,
-        request.id,
-        is_reminder,
+        subject=subject_of(request, digest.at),
+        paragraphs=tuple(paragraphs),
+        link=link,
+        button="Look and decide" if request.kind == "approval" else "Look and answer",
+        notes=(*request_notes(request, workflow, digest.at), _recipient_note(digest, slot)),
+        at=digest.at,
+        thread=request.id,
+        is_reply=is_reminder,
     )
 
 
@@ -216,9 +221,9 @@ def _vote_notes(request: RequestState) -> tuple[str, ...]:
         for response in approvals
         if response.get("changed")
     ]
-    return *edit_notes, tally(len(approver_names), required_approvals_of(request)) + (
-        f", by {listed(approver_names)}." if approver_names else "."
-    )
+    approvals_so_far = tally(len(approver_names), required_approvals_of(request))
+    by_whom = f", by {listed(approver_names)}" if approver_names else ""
+    return *edit_notes, f"{approvals_so_far}{by_whom}."
 
 
 def _expiry_note(request: RequestState, now: int) -> str:
@@ -255,17 +260,31 @@ def _recipient_note(digest: Digest, slot: VoterSlot) -> str:
 # ------------------------------------------------------------------------- one result
 
 
-def _result_message(digest: Digest, address: str) -> NotificationMessage:
+def _result_message(digest: Digest, server_url: str) -> NotificationMessage:
     """Return the message that says how a run ended, or how a request in the run was closed."""
     [result] = digest.results
     request, text = result.request, _result_sentence(result)
     notes = ("You get this because you started the run.",)
     if request is None:
-        page = f"{address}/runs/{result.run_id}"
-        return NotificationMessage(text.removesuffix("."), (text,), page, "Look at the run", notes, digest.at)
-    page, subject = f"{address}/requests/{request.id}", subject_of(request, digest.at)
+        page = f"{server_url}/runs/{result.run_id}"
+        return NotificationMessage(
+            subject=text.removesuffix("."),
+            paragraphs=(text,),
+            link=page,
+            button="Look at the run",
+            notes=notes,
+            at=digest.at,
+        )
+    page, subject = f"{server_url}/requests/{request.id}", subject_of(request, digest.at)
     return NotificationMessage(
-        subject, (text, prompt_of(request)), page, "Look at it", notes, digest.at, request.id, result.is_reply
+        subject=subject,
+        paragraphs=(text, prompt_of(request)),
+        link=page,
+        button="Look at it",
+        notes=notes,
+        at=digest.at,
+        thread=request.id,
+        is_reply=result.is_reply,
     )
 
 
@@ -283,7 +302,7 @@ def _result_sentence(result: RunResult) -> str:
 # ------------------------------------------------------------------------ one problem
 
 
-def _problem_message(digest: Digest, address: str) -> NotificationMessage:
+def _problem_message(digest: Digest, server_url: str) -> NotificationMessage:
     [problem] = digest.problems
     paragraph_texts = (
         f"{sanitize(problem.summary)}.",
@@ -293,65 +312,93 @@ def _problem_message(digest: Digest, address: str) -> NotificationMessage:
     paragraphs = tuple(filter(None, paragraph_texts))
     notes = ("You get this because this address subscribes to problems.",)
     return NotificationMessage(
-        _one_line(problem.summary), paragraphs, f"{address}/{problem.path}", "Look at it", notes, digest.at
+        subject=_one_line(problem.summary),
+        paragraphs=paragraphs,
+        link=f"{server_url}/{problem.path}",
+        button="Look at it",
+        notes=notes,
+        at=digest.at,
     )
 
 
 # ----------------------------------------------------------------------------- digest
 
 
-def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> NotificationMessage:
-    """Return the message for several items, with one list each for the requests, the results and the problems.
-
-    The subject and the link depend on what the digest holds:
-
-    - Any requests: their number, and that of any problems. The link leads to the inbox.
-    - Otherwise, any problems: their number and an example. The link leads to the console's start page.
-    - Only results: their number, and a link to the list of runs. If all belong to one run, the last result and that
-      run.
-    """
-    requests, results = digest.requests, digest.results
-    # A digest holds at most this many items, so a full one may have left some out.
-    more_than = "more than " if len(requests) >= MAX_DIGEST_SIZE else ""
-    verb = "needs" if len(requests) == 1 else "need"
-    requests_title = f"{more_than}{count(len(requests), 'request')} {verb} your answer"
-    results_title = f"{count(len(results), 'result')} of your runs"
-    paragraphs = list[Listing]()
-    if requests:
-        subjects = [
-            subject_of(entry.request, digest.at) + _started_by(entry.request)[:_MAX_SUBJECT_CHARACTERS]
-            for entry in requests[:MAX_LISTED]
+def _digest_message(digest: Digest, server_url: str, links: Sequence[str]) -> NotificationMessage:
+    """Return the message for several items, with one list each for the requests, the results and the problems."""
+    listings: list[Listing] = []
+    if digest.requests:
+        lines = [
+            subject_of(pending.request, digest.at) + _started_by(pending.request)[:_MAX_SUBJECT_CHARACTERS]
+            for pending in digest.requests[:MAX_LISTED]
         ]
-        paragraphs.append(_listing(requests_title, subjects, len(requests), links))
-    if results:
-        paragraphs.append(
-            _listing(results_title, [_result_item(entry) for entry in results[:MAX_LISTED]], len(results))
-        )
-    subject, path, button = requests_title, "inbox", "Open your inbox"
+        listings.append(_listing(_requests_title(digest), lines, len(digest.requests), links))
+    if digest.results:
+        lines = [_result_item(result) for result in digest.results[:MAX_LISTED]]
+        listings.append(_listing(_results_title(digest), lines, len(digest.results)))
     if digest.problems:
-        # Unresolved problems come first.
-        listed_problems = sorted(digest.problems, key=lambda entry: entry.is_resolved)[:MAX_LISTED]
-        count_by_noun = Counter("resolved incident" if entry.is_resolved else "problem" for entry in digest.problems)
-        problems_title = " and ".join(count(number, noun) for noun, number in sorted(count_by_noun.items()))
-        lines = list(map(_problem_item, listed_problems))
-        paragraphs.append(
-            _listing(
-                problems_title, lines, len(digest.problems), [f"{address}/{entry.path}" for entry in listed_problems]
-            )
-        )
-        if requests:
-            subject = f"{requests_title}; {problems_title}"
-        else:
-            example = "" if listed_problems[0].is_resolved else f", such as: {_one_line(listed_problems[0].summary)}"
-            subject, path, button = problems_title + example, "", "Open the console"
-    elif not requests:
-        subject, path, button = results_title, "runs", "Look at the runs"
-        if len({entry.run_id for entry in results}) == 1:
-            # The slice drops the period at the end of the sentence.
-            subject, path, button = _result_sentence(results[-1])[:-1], f"runs/{results[-1].run_id}", "Look at the run"
+        problems = _listed_problems(digest)
+        lines = [_problem_item(problem) for problem in problems]
+        problem_links = [f"{server_url}/{problem.path}" for problem in problems]
+        listings.append(_listing(_problems_title(digest), lines, len(digest.problems), problem_links))
+    subject, path, button = _headline_of(digest)
     return NotificationMessage(
-        subject[0].upper() + subject[1:], tuple(paragraphs), f"{address}/{path}", button, (), digest.at
+        subject=subject[0].upper() + subject[1:],
+        paragraphs=tuple(listings),
+        link=f"{server_url}/{path}",
+        button=button,
+        notes=(),
+        at=digest.at,
     )
+
+
+class _Headline(NamedTuple):
+    """The subject of a message for several items, with the console path and the label of its link."""
+
+    subject: str
+    path: str
+    button: str
+
+
+def _headline_of(digest: Digest) -> _Headline:
+    """Choose the subject and the link by the most pressing kind of item: requests, then problems, then results."""
+    if digest.requests:
+        subject = _requests_title(digest)
+        if digest.problems:
+            subject += f"; {_problems_title(digest)}"
+        return _Headline(subject, path="inbox", button="Open your inbox")
+    if digest.problems:
+        first = _listed_problems(digest)[0]
+        example = "" if first.is_resolved else f", such as: {_one_line(first.summary)}"
+        return _Headline(_problems_title(digest) + example, path="", button="Open the console")
+    is_about_one_run = len({result.run_id for result in digest.results}) == 1
+    if is_about_one_run:
+        last = digest.results[-1]
+        return _Headline(_result_sentence(last).removesuffix("."), path=f"runs/{last.run_id}", button="Look at the run")
+    return _Headline(_results_title(digest), path="runs", button="Look at the runs")
+
+
+def _requests_title(digest: Digest) -> str:
+    number = len(digest.requests)
+    # A digest holds at most this many items, so a full one may have left some out.
+    more_than = "more than " if number >= MAX_DIGEST_SIZE else ""
+    verb = "needs" if number == 1 else "need"
+    return f"{more_than}{count(number, 'request')} {verb} your answer"
+
+
+def _results_title(digest: Digest) -> str:
+    return f"{count(len(digest.results), 'result')} of your runs"
+
+
+def _problems_title(digest: Digest) -> str:
+    """Return a title such as "2 problems and 1 resolved incident"."""
+    count_by_noun = Counter("resolved incident" if problem.is_resolved else "problem" for problem in digest.problems)
+    return " and ".join(count(number, noun) for noun, number in sorted(count_by_noun.items()))
+
+
+def _listed_problems(digest: Digest) -> list[OperatorProblem]:
+    """Return the problems that the message names, unresolved ones first."""
+    return sorted(digest.problems, key=lambda problem: problem.is_resolved)[:MAX_LISTED]
 
 
 def _problem_item(problem: OperatorProblem) -> str:
@@ -395,15 +442,9 @@ def _change_summary(request: RequestState | Request) -> str:
     # In the stored row of an edited approval, `payload` is the original version and `answer` is the edited one.
     if not is_changed(request):
         return ""
-    return sanitize(
-        summary(
-            changes_between(
-                decode(request.payload),
-                decode(request.answer),
-                merge_secrets_schemas(decode(request.schema), request.payload, request.answer),
-            )
-        )
-    )
+    original, edited = decode(request.payload), decode(request.answer)
+    schema = merge_secrets_schemas(decode(request.schema), request.payload, request.answer)
+    return sanitize(summary(changes_between(original, edited, schema)))
 
 
 def _heading(request: RequestState) -> str:

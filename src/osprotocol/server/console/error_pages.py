@@ -6,7 +6,7 @@ the console, which is the first segment of the path, such as ``runs`` in ``/runs
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from osprotocol import errors as e
@@ -24,30 +24,42 @@ _LINK_BY_SECTION = {
 }
 """The path and the label of each section's main page."""
 _ITEM_LABEL_BY_SECTION = {"runs": "The run", "requests": "The request", "workflows": "The workflow"}
-_WORDINGS: tuple[tuple[type[e.OSProtocolError], str, str], ...] = (
-    (
-        e.RunNotFoundError,
-        "Run {} does not exist",
-        "It was deleted, it never existed, or you are not allowed to see it.",
-    ),
-    (
-        e.RequestNotFoundError,
-        "Request {} does not exist",
-        "Its run was deleted, it never existed, or you are not allowed to see it.",
-    ),
-    (
-        e.UnknownWorkflowError,
-        "Workflow {} cannot be started",
-        "The server was not started with it, or you are not allowed to see it. Its runs may still be listed.",
-    ),
-    (e.NotPermittedError, "You are not allowed to do that", ""),
-    (e.TooManyRequestsError, "Too many requests", ""),
-    (e.EngineError, "The server cannot do that now", ""),
-)
-"""Rows of an error type, a title and a text. The first row whose type matches is used.
 
-A ``{}`` in the title stands for the id or name in the error. An empty text means the error's own message.
-"""
+
+class _Wording(NamedTuple):
+    """The words for one type of error.
+
+    Attributes:
+        title: a ``{}`` in it stands for the id or name in the error.
+        text: the explanation; "" to show the error's own message.
+    """
+
+    error_type: type[e.OSProtocolError]
+    title: str
+    text: str = ""
+
+
+_WORDINGS = (
+    _Wording(
+        e.RunNotFoundError,
+        title="Run {} does not exist",
+        text="It was deleted, it never existed, or you are not allowed to see it.",
+    ),
+    _Wording(
+        e.RequestNotFoundError,
+        title="Request {} does not exist",
+        text="Its run was deleted, it never existed, or you are not allowed to see it.",
+    ),
+    _Wording(
+        e.UnknownWorkflowError,
+        title="Workflow {} cannot be started",
+        text="The server was not started with it, or you are not allowed to see it. Its runs may still be listed.",
+    ),
+    _Wording(e.NotPermittedError, title="You are not allowed to do that"),
+    _Wording(e.TooManyRequestsError, title="Too many requests"),
+    _Wording(e.EngineError, title="The server cannot do that now"),
+)
+"""The first wording whose type matches an error is used."""
 
 
 def error_page_of(error: e.OSProtocolError, path: str) -> dict[str, Any]:
@@ -56,27 +68,45 @@ def error_page_of(error: e.OSProtocolError, path: str) -> dict[str, Any]:
     The keys are ``title``, ``text``, ``code`` (the HTTP status and the error's code) and ``ways``. The last has the
     links from which to continue, as pairs of a path and a label, with the most useful first.
     """
-    is_http_error = error.code == "usage"  # the HTTP layer itself rejected the request
+    title, text = _title_and_text(error, path)
+    code = str(error.http_status) if _is_http_error(error) else f"{error.http_status} {error.code}"
+    return {"title": title, "text": text, "code": code, "ways": _links_for(error, path)}
+
+
+def _is_http_error(error: e.OSProtocolError) -> bool:
+    """Return whether the HTTP layer itself rejected the request, for example because no route has its path."""
+    return error.code == "usage"
+
+
+def _title_and_text(error: e.OSProtocolError, path: str) -> tuple[str, str]:
     message = str(error)
-    title, text = "That did not work", f"{message[:1].upper()}{message[1:]}{'' if message.endswith('.') else '.'}"
-    wording = next((row for row in _WORDINGS if isinstance(error, row[0])), None)
-    if wording is not None:
-        name = next(
-            (getattr(error, attribute) for attribute in ("request_id", "run_id", "name") if hasattr(error, attribute)),
-            "",
-        )
-        # `wording[1]` is the row's title, and `wording[2]` its text.
-        title = wording[1].format(f"“{name[:_MAX_NAME_CHARACTERS]}{'…' if len(name) > _MAX_NAME_CHARACTERS else ''}”")
-        text = wording[2] or text
-    elif error.http_status == 404:
-        title = "This page does not exist" if is_http_error else "Not found"
-        text = f"Nothing was found at {path[:_MAX_NAME_CHARACTERS]}." if is_http_error else text
-    elif error.http_status == 405:
-        title, text = "This action is not possible here", "The page exists, but not for this kind of request."
-    segments = path.strip("/").split("/")
-    links = [_LINK_BY_SECTION[segments[0]]] if segments[0] in _LINK_BY_SECTION else []
+    sentence = message[:1].upper() + message[1:] + ("" if message.endswith(".") else ".")
+    for wording in _WORDINGS:
+        if isinstance(error, wording.error_type):
+            return wording.title.format(_quoted_name_in(error)), wording.text or sentence
+    if error.http_status == 404 and _is_http_error(error):
+        return "This page does not exist", f"Nothing was found at {path[:_MAX_NAME_CHARACTERS]}."
+    if error.http_status == 404:
+        return "Not found", sentence
+    if error.http_status == 405:
+        return "This action is not possible here", "The page exists, but not for this kind of request."
+    return "That did not work", sentence
+
+
+def _quoted_name_in(error: e.OSProtocolError) -> str:
+    """Return the id or name that an error is about, shortened and in quotation marks."""
+    attributes = ("request_id", "run_id", "name")
+    name = next((getattr(error, attribute) for attribute in attributes if hasattr(error, attribute)), "")
+    ellipsis = "…" if len(name) > _MAX_NAME_CHARACTERS else ""
+    return f"“{name[:_MAX_NAME_CHARACTERS]}{ellipsis}”"
+
+
+def _links_for(error: e.OSProtocolError, path: str) -> tuple[tuple[str, str], ...]:
+    section, *subpath = path.strip("/").split("/")
+    links = []
     # For an unknown path below an item, such as /runs/abc/typo, the item's own page probably exists.
-    if len(segments) > 2 and is_http_error and segments[0] in _ITEM_LABEL_BY_SECTION:
-        links.insert(0, (f"/{segments[0]}/{quote(segments[1], safe='')}", _ITEM_LABEL_BY_SECTION[segments[0]]))
-    code = str(error.http_status) if is_http_error else f"{error.http_status} {error.code}"
-    return {"title": title, "text": text, "code": code, "ways": (*links, ("/today", "Today"))}
+    if len(subpath) > 1 and _is_http_error(error) and section in _ITEM_LABEL_BY_SECTION:
+        links.append((f"/{section}/{quote(subpath[0], safe='')}", _ITEM_LABEL_BY_SECTION[section]))
+    if section in _LINK_BY_SECTION:
+        links.append(_LINK_BY_SECTION[section])
+    return (*links, ("/today", "Today"))

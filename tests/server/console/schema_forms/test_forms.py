@@ -54,7 +54,7 @@ def schema_of(kind: Any) -> dict[str, Any]:
 
 
 def entries_of(schema: Any, value: Any = ABSENT) -> Entries:
-    return Form(schema, known=value).entries
+    return Form(schema, initial=value).entries
 
 
 def read(schema: Any, entries: Entries) -> ParsedForm:

@@ -47,9 +47,9 @@ def sent_back(form: Form) -> Entries:
 
 def submit(schema: Any, known: Any = ABSENT, mark: DecimalMark = ".", **typed: str) -> ParsedForm:
     """Type into some inputs, and send the form. Names have ``__`` for ``/``."""
-    entries = sent_back(Form(schema, known=known, mark=mark))
+    entries = sent_back(Form(schema, initial=known, mark=mark))
     entries |= {f"v/{name.replace('__', '/')}": [text] for name, text in typed.items()}
-    return parse_form(Form(schema, entries, known=known, mark=mark), is_typed=True)
+    return parse_form(Form(schema, entries, initial=known, mark=mark), is_typed=True)
 
 
 def object_of(**properties: Any) -> dict[str, Any]:
@@ -108,7 +108,7 @@ def test_a_field_that_is_written_under_an_alias_is_filled_in() -> None:
         amount: int = Field(serialization_alias="Amount")
 
     schema = Codec(Aliased, "payload").schema()
-    assert Form(schema, known={"Amount": 5}).root.fields[0].value == "5"
+    assert Form(schema, initial={"Amount": 5}).root.fields[0].value == "5"
     assert submit(schema, {"Amount": 5}, amount="6") == ({"Amount": 6}, ())
 
 
@@ -118,15 +118,15 @@ KNOWN_ROWS = [{"n": number, "at": f"2030-01-01T00:00:00.00000{number}Z", "other"
 
 def test_rows_keep_their_values_when_another_one_is_removed() -> None:
     """They are known by their first position."""
-    entries = Form(ROWS, known=KNOWN_ROWS).edited("remove:v/0")
-    assert parse_form(Form(ROWS, entries, known=KNOWN_ROWS)).value == KNOWN_ROWS[1:]
+    entries = Form(ROWS, initial=KNOWN_ROWS).edited("remove:v/0")
+    assert parse_form(Form(ROWS, entries, initial=KNOWN_ROWS)).value == KNOWN_ROWS[1:]
 
 
 def test_a_new_row_inherits_nothing_from_a_removed_one() -> None:
     """Not even what the form has no field for."""
-    entries = Form(ROWS, Form(ROWS, known=KNOWN_ROWS).edited("remove:v/1"), known=KNOWN_ROWS).edited("add:v")
+    entries = Form(ROWS, Form(ROWS, initial=KNOWN_ROWS).edited("remove:v/1"), initial=KNOWN_ROWS).edited("add:v")
     assert entries is not None
-    assert parse_form(Form(ROWS, entries | {"v/2/n": ["9"]}, known=KNOWN_ROWS)).value == [KNOWN_ROWS[0], {"n": 9}]
+    assert parse_form(Form(ROWS, entries | {"v/2/n": ["9"]}, initial=KNOWN_ROWS)).value == [KNOWN_ROWS[0], {"n": 9}]
 
 
 def test_a_time_keeps_its_zone_on_another_date() -> None:
@@ -152,7 +152,7 @@ def test_a_time_zone_moves_with_its_row() -> None:
 def test_what_is_too_large_for_controls_stays_whole(large: list[Any]) -> None:
     """And the form is small enough to be sent."""
     schema, known = object_of(rows={"type": "array", "items": {}}), {"n": 1, "rows": large}
-    assert len(sent_back(Form(schema, known=known))) <= 2
+    assert len(sent_back(Form(schema, initial=known))) <= 2
     assert submit(schema, known, n="2") == ({"n": 2, "rows": large}, ())
 
 
@@ -160,7 +160,7 @@ def test_what_is_too_large_for_controls_stays_whole(large: list[Any]) -> None:
 def test_a_file_has_no_control_and_stays(field: dict[str, Any]) -> None:
     """Whatever is sent for it."""
     schema, known = object_of(scan=field), {"n": 1, "scan": {"$file": "abc", "name": "a.pdf"}}
-    assert list(sent_back(Form(schema, known=known))) == ["v/n"]
+    assert list(sent_back(Form(schema, initial=known))) == ["v/n"]
     assert submit(schema, known, n="2", scan="null").value == {**known, "n": 2}
 
 
@@ -183,7 +183,7 @@ def test_a_redacted_value_has_to_be_typed_again() -> None:
 def test_a_new_time_zone_keeps_the_fraction_of_a_second() -> None:
     """The picker does not show it."""
     schema, known = {"type": "string", "format": "date-time"}, "2030-01-15T09:30:00.123456Z"
-    form = Form(schema, {"v": ["2030-01-15T09:30"], "v#zone": ["Europe/Berlin"]}, known=known)
+    form = Form(schema, {"v": ["2030-01-15T09:30"], "v#zone": ["Europe/Berlin"]}, initial=known)
     assert parse_form(form).value == "2030-01-15T09:30:00.123456+01:00"
 
 
@@ -207,4 +207,4 @@ def test_a_decimal_is_checked_at_its_field(typed: str, problem: str) -> None:
 
 def test_a_field_shows_a_number_with_the_reader_s_decimal_mark() -> None:
     """As it is read when it is changed."""
-    assert Form({"type": "number"}, known=1.125, mark=",").root.value == "1,125"
+    assert Form({"type": "number"}, initial=1.125, mark=",").root.value == "1,125"

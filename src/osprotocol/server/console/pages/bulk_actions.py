@@ -96,14 +96,14 @@ class _Confirmation(NamedTuple):
     """The content of the confirmation page. The field names are variables of ``runs_sure.html``.
 
     Attributes:
-        found: the runs that confirming will change.
-        known: marked runs that were retried before. They are not in `found`; each gets a checkbox named ``again``.
+        affected: the runs that confirming will change.
+        retried: marked runs that were retried before. They are not in `affected`; each gets a checkbox named ``again``.
         left: how many selected runs will not change, because the action does not apply to them.
         rejected: some runs for which the engine would reject the action, each with the reason.
     """
 
-    found: AffectedRuns
-    known: Sequence[RunSnapshot] = ()
+    affected: AffectedRuns
+    retried: Sequence[RunSnapshot] = ()
     left: int = 0
     rejected: Sequence[tuple[RunSnapshot, str]] = ()
 
@@ -119,18 +119,28 @@ def _parse_form(form: FormData, current_time: datetime) -> BulkForm:
         raise InvalidOptionError("action", f"must be one of {', '.join(ACTIONS)}")
     if len(reason) > limits.TEXT_CHARACTERS:
         raise InvalidOptionError("reason", f"is over the limit TEXT_CHARACTERS = {limits.TEXT_CHARACTERS}")
-    # Both fields are query strings. Keep only the parameters that the list of runs knows.
-    back, matching = (
-        urlencode([pair for pair in parse_qsl(str(form.get(name, ""))) if pair[0] in (*FILTER_PARAMETERS, "cursor")])
-        for name in ("back", "matching")
-    )
+    back = _keep_list_parameters(str(form.get("back", "")))
+    matching = _keep_list_parameters(str(form.get("matching", "")))
     # The user checked "Select all that match". Freeze the list's filter at this instant, so that later batches do not
     # include runs that started since (for a retry, runs that ended since).
     if form.get("every"):
         matching = pinned_query(QueryParams(back), current_time, ended=action == "retry")
     so_far = Counter({word: int(number) for word, number in _RESULT_COUNT.findall(str(form.get("so_far", "")))})
     began = str(form.get("began", "")) or format_instant(current_time)
-    return BulkForm(action, reason, back, str(form.get("place", "")), matching, began, so_far)
+    return BulkForm(
+        action=action,
+        reason=reason,
+        back=back,
+        place=str(form.get("place", "")),
+        matching=matching,
+        began=began,
+        so_far=so_far,
+    )
+
+
+def _keep_list_parameters(query: str) -> str:
+    """Return a query string with only the parameters that the list of runs knows."""
+    return urlencode([(name, value) for name, value in parse_qsl(query) if name in (*FILTER_PARAMETERS, "cursor")])
 
 
 @router.post("/runs/bulk")
@@ -140,28 +150,28 @@ async def steer_many(
     """Apply an action to the marked runs or the next batch of matching runs, or first ask for confirmation."""
     # There is room for a full page of "run" fields, as many "again" fields, and the few others.
     form = await request.form(max_files=0, max_fields=2 * limits.PAGE_SIZE + 20)
-    order = _parse_form(form, now(request))
+    bulk_form = _parse_form(form, now(request))
     engine = ScopedEngine(state.unscoped.engine, principal)
     run_ids = _run_ids_in(form, "run")
-    run_filter = filter_from_query(QueryParams(order.matching), now(request)) if order.matching else None
+    run_filter = filter_from_query(QueryParams(bulk_form.matching), now(request)) if bulk_form.matching else None
 
     if not form.get("confirmed"):
         if run_filter is None:
-            confirmation = await _confirmation_for_marked(state, run_ids, order.action)
+            confirmation = await _confirmation_for_marked(state, run_ids, bulk_form.action)
         else:
-            confirmation = await _confirmation_for_matching(state, run_filter, order.action)
+            confirmation = await _confirmation_for_matching(state, run_filter, bulk_form.action)
         if confirmation is not None:
-            return await render(request, "runs_sure.html", order=order, **confirmation._asdict())
+            return await render(request, "runs_sure.html", order=bulk_form, **confirmation._asdict())
 
     next_cursor = None
     if run_filter is not None:
-        runs, next_cursor = await _next_batch(state, run_filter, order.action, str(form.get("cursor", "")) or None)
+        runs, next_cursor = await _next_batch(state, run_filter, bulk_form.action, str(form.get("cursor", "")) or None)
         run_ids = [run.id for run in runs]
     retry_again_ids = _run_ids_in(form, "again")
-    body = BulkBody(action=order.action, reason=order.reason or None)
+    body = BulkBody(action=bulk_form.action, reason=bulk_form.reason or None)
     with acting_as(principal):
         outcomes = await control_runs(state, body, [*run_ids, *retry_again_ids], again=retry_again_ids)
-    return await _show_outcomes(request, engine, order, outcomes, next_cursor)
+    return await _show_outcomes(request, engine, bulk_form, outcomes, next_cursor)
 
 
 async def _confirmation_for_matching(state: ScopedState, run_filter: Filter, action: Action) -> _Confirmation | None:
@@ -169,7 +179,7 @@ async def _confirmation_for_matching(state: ScopedState, run_filter: Filter, act
     if action not in _ACTIONS_TO_CONFIRM:
         return None
     confirmation = await _count_matching(state, run_filter, action)
-    return confirmation if confirmation.found.number else None
+    return confirmation if confirmation.affected.number else None
 
 
 async def _confirmation_for_marked(state: ScopedState, run_ids: list[str], action: Action) -> _Confirmation | None:
@@ -209,19 +219,19 @@ async def _split_by_acceptance(
 
 
 async def _show_outcomes(
-    request: Request, engine: ScopedEngine, order: BulkForm, outcomes: Sequence[BulkResult], next_cursor: str | None
+    request: Request, engine: ScopedEngine, bulk_form: BulkForm, outcomes: Sequence[BulkResult], next_cursor: str | None
 ) -> HTMLResponse:
     """Render the result for each run, rejections first. `next_cursor` is None after the last batch."""
     run_by_id = await engine.snapshots([outcome.run_id for outcome in outcomes])
     results = [(outcome, run_by_id.get(outcome.run_id)) for outcome in sorted(outcomes, key=lambda outcome: outcome.ok)]
     # The page's title names the counts in this order, so the reversal puts the successes first.
-    count_by_result = order.so_far + Counter(
-        result_word(order.action, run) if outcome.ok and run else "refused" for outcome, run in reversed(results)
+    count_by_result = bulk_form.so_far + Counter(
+        result_word(bulk_form.action, run) if outcome.ok and run else "refused" for outcome, run in reversed(results)
     )
     return await render(
         request,
         "runs_done.html",
-        order=order,
+        order=bulk_form,
         results=results,
         words=count_by_result,
         refusal=rejection_text,
@@ -261,7 +271,7 @@ async def _count_matching(state: ScopedState, run_filter: Filter, action: Action
         if cursor is None:
             break
     return _Confirmation(
-        AffectedRuns(listed_runs, accepted_count, cursor is not None),
+        AffectedRuns(listed_runs, accepted_count, is_more=cursor is not None),
         left=len(rejected),
         rejected=rejected[:_MAX_LISTED_RUNS],
     )

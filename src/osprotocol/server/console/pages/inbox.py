@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from datetime import datetime
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
@@ -45,6 +45,8 @@ GROUPS = {"today": "Today", "later": "Later", "open": "No deadline"}
 """The headings of the list, by the key that `_deadline_group` returns."""
 _PAGE_SIZE = 50
 """The number of requests on one page of the list."""
+_MAX_AUDIT_PAGES = 5
+"""How many pages of the audit log are searched for the view ``done``."""
 
 
 @router.get("/inbox")
@@ -111,15 +113,17 @@ async def render_inbox(
     view = view if view in dict(VIEWS) else "mine"
     inbox_filter = inbox_filter_in(http)
     mine, everything, has_more = await eligibility.inbox_requests(state, inbox_filter)
-    view_requests = {"mine": mine, "all": everything, "done": []}[view]
     if view == "done":
         view_requests = await _recently_answered(state, inbox_filter)
+    else:
+        view_requests = mine if view == "mine" else everything
     start = max(0, start)
     page_requests = view_requests[start : start + _PAGE_SIZE]
     # The choices of the workflow menu. A filter has already narrowed the lists, so in that case all of the server's
     # workflows are added.
     workflows = {inbox_filter.workflow, *(listed.workflow for listed in (*everything, *view_requests))}
-    workflows |= set(state.engine._catalog().names) if inbox_filter.query else set()
+    if inbox_filter.query:
+        workflows |= set(state.engine._catalog().names)
     is_chosen = question is not None
     if question is None and page_requests:
         question = await question_of(state, page_requests[0])
@@ -170,24 +174,19 @@ def _deadline_group(request: Request, moment: datetime) -> str:
 async def _recently_answered(state: ScopedState, inbox_filter: InboxFilter) -> list[Request]:
     """Return up to one page of the requests that people answered most recently, newest first.
 
-    The answers are found in the audit log. Only its newest five pages are read, so older answers are not listed.
+    The answers are found in the audit log. Only its newest pages are read, so older answers are not listed.
     """
     request_by_id: dict[str, Request] = {}
     before: int | None = None
-    for _ in range(5):
+    for _ in range(_MAX_AUDIT_PAGES):
         entries = await state.services.audit_log.entries(
             workflows=state.principal.workflows, before=before, limit=limits.PAGE_SIZE
         )
         request_ids = dict.fromkeys(
             entry.request_id for entry in entries if entry.action in ("request.vote", "request.respond")
         )
-        for request in await asyncio.gather(
-            *(
-                _find_request_or_none(state, request_id)
-                for request_id in request_ids
-                if request_id and request_id not in request_by_id
-            )
-        ):
+        new_ids = [request_id for request_id in request_ids if request_id and request_id not in request_by_id]
+        for request in await asyncio.gather(*(_find_request_or_none(state, request_id) for request_id in new_ids)):
             if request is not None and request.kind in eligibility.INBOX_KINDS and inbox_filter.matches(request):
                 request_by_id[request.id] = request
         if len(entries) < limits.PAGE_SIZE or len(request_by_id) >= _PAGE_SIZE:
@@ -207,6 +206,13 @@ async def _find_request_or_none(state: ScopedState, request_id: str) -> Request 
 # ------------------------------------------------------------------------------------------------- many at once
 
 
+class _Pick(NamedTuple):
+    """A request whose checkbox the user has checked, with the version that was shown."""
+
+    request_id: str
+    seen: str
+
+
 @router.post("/inbox/bulk")
 async def decide_many(http: HttpRequest, state: RequestState, principal: Answerer) -> Response:
     """Approve or reject several requests. The form is posted twice.
@@ -218,40 +224,66 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
     now.
     """
     form = await http.form()
-    # Each checkbox has the value "<request id> <seen>". The slice drops the separator, which leaves that pair.
-    picks = [str(value).partition(" ")[::2] for value in form.getlist("pick")][: limits.PAGE_SIZE]
+    picks = [_parse_pick(str(value)) for value in form.getlist("pick")][: limits.PAGE_SIZE]
     decision, reason = str(form.get("decision", "")), str(form.get("reason", ""))
     view = "all" if form.get("view") == "all" else "mine"
     if decision not in ("approve", "reject") or not picks:
         problem = "Choose at least one request." if not picks else "Choose Approve or Reject."
         return await render_inbox(http, state, view, None, status=422, trouble=problem)
     if not form.get("confirmed") or "recount" in http.query_params:
-        requests_and_versions = [(await _find_request_or_none(state, request_id), seen) for request_id, seen in picks]
-        questions_and_versions = [
-            (await question_of(state, request), seen) for request, seen in requests_and_versions if request is not None
-        ]
-        # A request is checked in advance only if it is unchanged since it was selected, and no part of it is collapsed.
-        # Collapsed parts do not matter for a rejection, or on a recount, where the reader has already checked the box
-        # on this page.
-        allows_collapsed = decision == "reject" or "recount" in http.query_params
-        checked_payload_by_id = {
-            question.request.id: question.request.payload
-            for question, seen in questions_and_versions
-            if question.can_answer and seen == question.request.seen and (allows_collapsed or not question.folded)
-        }
-        return await render(
-            http,
-            "decide_many.html",
-            chosen=questions_and_versions,
-            ticked=checked_payload_by_id,
-            totals=totals_of(list(checked_payload_by_id.values()), current_decimal_mark()),
-            deleted=len(requests_and_versions) - len(questions_and_versions),
-            decision=decision,
-            reason=reason,
-            view=view,
-            results=None,
-            narrowed=inbox_filter_in(http).query,
-        )
+        return await _render_confirmation(http, state, picks, decision=decision, reason=reason, view=view)
+    return await _vote_and_render_results(http, state, principal, picks, decision=decision, reason=reason, view=view)
+
+
+def _parse_pick(value: str) -> _Pick:
+    """Parse the value of a checkbox, which is the request's id, a space, and its version."""
+    request_id, _, seen = value.partition(" ")
+    return _Pick(request_id, seen)
+
+
+async def _render_confirmation(
+    http: HttpRequest, state: ScopedState, picks: list[_Pick], *, decision: str, reason: str, view: str
+) -> HTMLResponse:
+    """Show the selected requests in full, each with a checkbox. Nothing is recorded."""
+    requests_and_versions = [(await _find_request_or_none(state, request_id), seen) for request_id, seen in picks]
+    questions_and_versions = [
+        (await question_of(state, request), seen) for request, seen in requests_and_versions if request is not None
+    ]
+    # A request is checked in advance only if it is unchanged since it was selected, and no part of it is collapsed.
+    # Collapsed parts do not matter for a rejection, or on a recount, where the reader has already checked the box on
+    # this page.
+    allows_collapsed = decision == "reject" or "recount" in http.query_params
+    checked_payload_by_id = {
+        question.request.id: question.request.payload
+        for question, seen in questions_and_versions
+        if question.can_answer and seen == question.request.seen and (allows_collapsed or not question.folded)
+    }
+    return await render(
+        http,
+        "decide_many.html",
+        chosen=questions_and_versions,
+        ticked=checked_payload_by_id,
+        totals=totals_of(list(checked_payload_by_id.values()), current_decimal_mark()),
+        deleted=len(requests_and_versions) - len(questions_and_versions),
+        decision=decision,
+        reason=reason,
+        view=view,
+        results=None,
+        narrowed=inbox_filter_in(http).query,
+    )
+
+
+async def _vote_and_render_results(
+    http: HttpRequest,
+    state: ScopedState,
+    principal: Principal,
+    picks: list[_Pick],
+    *,
+    decision: str,
+    reason: str,
+    view: str,
+) -> HTMLResponse:
+    """Vote on each request separately, and show the result of each vote."""
     votes = {request_id: BulkVote(id=request_id, seen=seen) for request_id, seen in picks}
     body = BulkVoteBody(
         action="approve" if decision == "approve" else "reject",

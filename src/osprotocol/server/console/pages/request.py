@@ -49,6 +49,9 @@ from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
+_MAX_SEEN_CHARACTERS = 90
+"""How much of the submitted field ``seen`` an error repeats."""
+
 
 async def _find_request(state: ScopedState, request_id: str) -> Request:
     """Return the request with this id, if it is meant for people.
@@ -114,53 +117,70 @@ async def answer_request(
         return await _render_request(http, state, request, fields, entries=entries, status=422)
     if entries_after_row_edit is not None and is_current:
         return await _render_request(http, state, request, fields, entries=entries_after_row_edit, sheet=sheet)
-    if fields["decision"] == "approve" and not fields["viewed"] and request.status == "open" and is_current:
-        collapsed_amount = folded_in(answering.prompt_of(request), answering.payload_of(request, principal))
-        if collapsed_amount:
-            error_text = f"Part of the data is collapsed: {collapsed_amount}. Expand it or tick the box, then approve."
-            checkbox_id = f"viewed-{request.id}"
-            return await _render_request(
-                http,
-                state,
-                request,
-                fields,
-                entries=entries,
-                sheet=sheet,
-                status=422,
-                trouble=error_text,
-                field=checkbox_id,
-            )
+    if is_current and (collapsed_amount := _unseen_amount(request, fields, principal)):
+        return await _render_request(
+            http,
+            state,
+            request,
+            fields,
+            entries=entries,
+            sheet=sheet,
+            status=422,
+            trouble=f"Part of the data is collapsed: {collapsed_amount}. Expand it or tick the box, then approve.",
+            field=f"viewed-{request.id}",
+        )
+    if entries_after_row_edit is not None:
+        # A row was edited in an outdated form. Report that in the same way as an outdated answer.
+        stale = StaleRequestError(request.run_id, request.id, fields["seen"][:_MAX_SEEN_CHARACTERS], request.seen)
+        return await _render_rejected_answer(http, state, principal, request, fields, entries, stale)
+
     try:
-        if entries_after_row_edit is not None:
-            # A row was edited in an outdated form. Report that in the same way as an outdated answer.
-            raise StaleRequestError(request.run_id, request.id, fields["seen"][:90], request.seen)
         answered = await answering.answer(state, request, fields, entries)
     # This is a `RequestError` too, but there is no request left to show.
     except RequestNotFoundError:
         raise
     except (RequestError, NotPermittedError, UsageError) as error:
-        latest = await state.engine.find_request(request.id)
-        # Validation problems are shown at their inputs. Any other error gets one text above the form.
-        problems = error.problems if isinstance(error, InvalidAnswerError) else ()
-        error_text, status = "" if problems else _rejection_text(error, latest, principal), error.http_status
-        # If someone else has edited the approval meanwhile, drop this person's edits: submitting them again would undo
-        # the other person's.
-        can_keep_entries = latest.kind != "approval" or fields["seen"] == latest.seen
-        entries_to_keep = entries if can_keep_entries else None
-        return await _render_request(
-            http,
-            state,
-            latest,
-            fields,
-            entries=entries_to_keep,
-            problems=problems,
-            sheet=sheet,
-            status=status,
-            trouble=error_text,
-        )
+        return await _render_rejected_answer(http, state, principal, request, fields, entries, error)
     if principal.request is not None:
         return redirect(request_by_link.answer_link_path(answered.id, fields[answer_links.FIELD]))
     return await _redirect_after_answer(state, answered, fields["from"], inbox.inbox_filter_in(http))
+
+
+def _unseen_amount(request: Request, fields: FormValues, principal: Principal) -> str:
+    """Return how much the person would approve without having expanded it, such as "28 rows"; "" if nothing."""
+    if fields["decision"] != "approve" or fields["viewed"] or request.status != "open":
+        return ""
+    return folded_in(answering.prompt_of(request), answering.payload_of(request, principal))
+
+
+async def _render_rejected_answer(
+    http: HttpRequest,
+    state: ScopedState,
+    principal: Principal,
+    request: Request,
+    fields: FormValues,
+    entries: Entries,
+    error: OSProtocolError,
+) -> HTMLResponse:
+    """Show the latest version of a request, with the reason why the submitted answer was not recorded."""
+    latest = await state.engine.find_request(request.id)
+    # Validation problems are shown at their inputs. Any other error gets one text above the form.
+    problems = error.problems if isinstance(error, InvalidAnswerError) else ()
+    error_text = "" if problems else _rejection_text(error, latest, principal)
+    # If someone else has edited the approval meanwhile, drop this person's edits: submitting them again would undo the
+    # other person's.
+    can_keep_entries = latest.kind != "approval" or fields["seen"] == latest.seen
+    return await _render_request(
+        http,
+        state,
+        latest,
+        fields,
+        entries=entries if can_keep_entries else None,
+        problems=problems,
+        sheet=_sheet_of(request, fields["decision"]),
+        status=error.http_status,
+        trouble=error_text,
+    )
 
 
 def _sheet_of(request: Request, decision: str) -> str:
@@ -191,14 +211,16 @@ async def delegate_request(
         raise
     except (RequestError, NotPermittedError, UsageError) as error:
         latest = await state.engine.find_request(request.id)
-        error_variables = {
-            "trouble": str(error),
-            "field": f"to-{latest.id}",
-            "to": fields["to"],
-            "status": error.http_status,
-        }
         return await _render_request(
-            http, state, latest, fields, entries=None, problems=(), sheet="delegate", **error_variables
+            http,
+            state,
+            latest,
+            fields,
+            sheet="delegate",
+            trouble=str(error),
+            field=f"to-{latest.id}",
+            to=fields["to"],
+            status=error.http_status,
         )
     return redirect(f"/requests/{quote(delegated.id, safe='')}")
 

@@ -9,7 +9,7 @@ so event ``n`` is read with ``n - 1``.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from typing import Annotated, Literal, assert_never
+from typing import Annotated, Any, Literal, assert_never
 from urllib.parse import quote
 
 from fastapi import Request
@@ -79,12 +79,21 @@ async def _render_page(
     """
     run, open_requests, current_time = update.read(), update.requests(), now(request)
     timeline = await _read_timeline(request, state, run)
-    history_filters, link = history_filters_for(state.principal), linker(request)
+    history_filters = history_filters_for(state.principal)
+    query_with = linker(request)
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history_filters else "timeline"
     answerable_requests = await answerable(state, open_requests)
     offer = await offer_for_page(state, run, update)
     child_counts, has_uncounted_children = await _count_children(state, run, timeline)
+
+    def link_to_this_page(**changes: Any) -> str:
+        """Return the page's URL with some query parameters changed; None removes a parameter."""
+        # "was" is the id of the request that was just answered. Drop it, so that its receipt is shown only once.
+        query = query_with(**{"was": None, **changes})
+        # The path is explicit, because a rejected action renders this page at the form's URL.
+        return url(f"/runs/{quote(run.id, safe='')}{query}")
+
     return await render(
         request,
         "run.html",
@@ -93,9 +102,7 @@ async def _render_page(
         tab=tab,
         tabs=TABS,
         history=history_filters,
-        # `link` returns only a query string. Add the run's path, because a rejected action renders this page at the
-        # form's URL. Drop "was", the id of the request that was just answered, so that its receipt is shown only once.
-        link=lambda **changes: url(f"/runs/{quote(run.id, safe='')}{link(**{'was': None} | changes)}"),
+        link=link_to_this_page,
         headline=headline(run, open_requests, timeline, current_time),
         failure=await _read_failure(state, run, timeline),
         alike=await _count_similar_failures(state, run),
@@ -191,7 +198,8 @@ async def _count_similar_failures(state: ScopedState, run: RunSnapshot) -> int:
     failures = await state.engine.failures(Filter(workflow=run.workflow, failure=run.failure), 1)
     is_recent = run.ended_at is not None and run.ended_at >= failures.start
     # Subtract this run if the total includes it: it ended in the period, was not retried, and is not a child run.
-    return failures.runs - (is_recent and run.successor is None and run.parent_id is None)
+    includes_this_run = is_recent and run.successor is None and run.parent_id is None
+    return failures.runs - 1 if includes_this_run else failures.runs
 
 
 async def _read_successor(state: ScopedState, run: RunSnapshot) -> RunSnapshot | None:
@@ -235,7 +243,8 @@ async def steer(
     form = await request.form(max_files=0)
     # `FormValues` is a dict that returns "" for a missing key.
     fields = FormValues({key: value for key, value in form.items() if isinstance(value, str) and key != "csrf"})
-    reason, target_run_id = fields["reason"].strip() or None, execution.id
+    reason = fields["reason"].strip() or None
+    target_run_id = execution.id
     try:
         with acting_as(principal):
             match action:
@@ -252,12 +261,14 @@ async def steer(
                     )
                 case "retry":
                     # The form sets "again" once the user has confirmed retrying a run that was already retried.
-                    target_run_id, notice_key = (await execution.retry(again=bool(fields["again"]))).id, "retried"
+                    target_run_id = (await execution.retry(again=bool(fields["again"]))).id
+                    notice_key = "retried"
                 case "retry-now":
                     await execution.retry_now(by=principal.name)
                     notice_key = "woken"
                 case "fork":
-                    target_run_id, notice_key = (await execution.fork(fields["after_step"] or None)).id, "forked"
+                    target_run_id = (await execution.fork(fields["after_step"] or None)).id
+                    notice_key = "forked"
                 case _:
                     assert_never(action)
     except OSProtocolError as error:

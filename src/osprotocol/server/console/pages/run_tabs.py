@@ -7,6 +7,7 @@ which to begin and a limit: ``(n - 1, 1)`` reads event ``n``, and ``(0, -1)`` re
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -66,7 +67,8 @@ async def tab_variables(
             return await _events_tab(request, state, run)
         case "audit":
             # `read_audit` also returns where the next page begins, which this tab does not offer.
-            return {"entries": (await read_audit(state, run=run.id, limit=_MAX_AUDIT_ENTRIES))[0]}
+            entries, _ = await read_audit(state, run=run.id, limit=_MAX_AUDIT_ENTRIES)
+            return {"entries": entries}
         case _:
             return await _timeline_tab(request, state, run, timeline)
 
@@ -92,7 +94,8 @@ async def _values_tab(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     The input is in the first event of the current chapter, and the result in the last event. ``large_input`` and
     ``large_result`` are set if the event has only a preview of a large value.
     """
-    first_events, last_events = await state.engine.read_events(run.id, run.chapter_event - 1, 1), list[Event]()
+    first_events = await state.engine.read_events(run.id, run.chapter_event - 1, 1)
+    last_events: list[Event] = []
     if run.status is RunStatus.COMPLETED:
         last_events = await state.engine.read_events(run.id, 0, -1)
     children = await state.engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE_DEFAULT, None)
@@ -108,8 +111,8 @@ async def _values_tab(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
 
 async def _events_tab(request: Request, state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     """Return the variables for one page of events. Page 1 has the oldest, and the default is the last page."""
-    # `run.event` is the number of the newest event. The double negation rounds the division up.
-    pages = max(1, -(-run.event // EVENTS_PER_PAGE))
+    # `run.event` is the number of the newest event.
+    pages = max(1, math.ceil(run.event / EVENTS_PER_PAGE))
     page = min(max(integer_parameter(request, "page") or pages, 1), pages)
     events_before_page = (page - 1) * EVENTS_PER_PAGE
     fetched = await state.engine.read_events(run.id, events_before_page, EVENTS_PER_PAGE)
@@ -129,7 +132,8 @@ async def _timeline_tab(request: Request, state: ScopedState, run: RunSnapshot, 
     # An outline is a short summary of a run. The bars of child runs show the child's current state from it.
     outline_by_id = await state.scoped.outlines([bar.run_id for bar in timeline.bars if bar.run_id])
     timeline = timeline.with_runs(outline_by_id)
-    requested_bar, cause = timeline.find(query["step"]) if "step" in query else None, cause_of(run, timeline)
+    requested_bar = timeline.find(query["step"]) if "step" in query else None
+    cause = cause_of(run, timeline)
     selected = requested_bar or cause
     view = ViewOptions(
         only=query["only"] if query.get("only") in ("failed", "all") else "",

@@ -246,7 +246,7 @@ def _input_form(
     """Return the form for the workflow's input; None if the workflow takes no input."""
     if info.input_schema is None:
         return None
-    return Form(info.input_schema, entries, problems, known=initial_input, mark=current_decimal_mark(), label="Input")
+    return Form(info.input_schema, entries, problems, initial=initial_input, mark=current_decimal_mark(), label="Input")
 
 
 async def _render_start_form(

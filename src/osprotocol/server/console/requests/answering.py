@@ -7,6 +7,9 @@ engine is in doubt, and is answered with retry, accept or skip. An *interrupt* i
 
 The inbox and the pages of a run and of a request call `question_of` to get what their templates show. Their forms post
 to routes that call `answer` or `delegate`, which use the same functions as the HTTP API.
+
+*Entries* are the raw text of a form's inputs (see ``schema_forms/entries.py``). An *answer link* in a notification lets
+a person answer one request without signing in; `Principal.request` is then that request's id.
 """
 
 from __future__ import annotations
@@ -35,7 +38,8 @@ from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Principal, permission_to_answer, sees_redacted
 from osprotocol.server.console.language import current_decimal_mark
 from osprotocol.server.console.requests.documents import with_documents
-from osprotocol.server.console.requests.payload import folded_in, payload
+from osprotocol.server.console.requests.payload import folded_in
+from osprotocol.server.console.requests.payload import payload as render_payload
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Form
 from osprotocol.server.console.schema_forms.parsing import parse_form
@@ -137,7 +141,7 @@ class Question:
     @property
     def answer(self) -> Markup:
         """The answer to an input request, as markup."""
-        return payload(self.request.answer)
+        return render_payload(self.request.answer)
 
     @property
     def afterwards(self) -> str:
@@ -206,11 +210,16 @@ async def question_of(
         run = run or (await state.engine.get(request.run_id)).read()
     is_editable = request.kind == "approval" and request.schema_ is not None
     has_form = request.status == "open" and (request.kind == "input" or _is_skipped_with_value(request) or is_editable)
-    is_typed = entries is not None
-    # A voter slot names the person whose vote the user would cast, which is someone else if the user is a deputy. A
-    # string instead says why the user cannot answer, and is empty if the request is closed.
-    outcome, slot_or_denial = receipt(request, state.principal.name), await voter_slot_or_denial(state, request)
-    answers_for_self = isinstance(slot_or_denial, str) or slot_or_denial.is_own(state.principal.name)
+    outcome = receipt(request, state.principal.name)
+    slot_or_denial = await voter_slot_or_denial(state, request)
+    if isinstance(slot_or_denial, str):
+        # This says why the user cannot answer, and is empty if the request is closed.
+        blocked, answers_for = slot_or_denial, ""
+        is_sheet_open = False
+    else:
+        # A voter slot names the person whose vote the user would cast, who is someone else if the user is a deputy.
+        blocked = ""
+        answers_for = "" if slot_or_denial.is_own(state.principal.name) else slot_or_denial.name
     return Question(
         request=request,
         run=run,
@@ -219,20 +228,24 @@ async def question_of(
         prompt=prompt_of(request),
         payload=payload_of(request, state.principal),
         form=form_of(request, entries, problems) if has_form else None,
-        blocked=slot_or_denial if isinstance(slot_or_denial, str) else "",
-        answers_for="" if answers_for_self or isinstance(slot_or_denial, str) else slot_or_denial.name,
+        blocked=blocked,
+        answers_for=answers_for,
         is_by_link=state.principal.request is not None,
-        is_typed=is_typed,
+        is_typed=entries is not None,
         reason=reason,
         sheet=sheet,
-        is_sheet_open=is_sheet_open and not isinstance(slot_or_denial, str),
+        is_sheet_open=is_sheet_open,
         outcome=outcome,
         following=await next_of(state, "mine", request) if outcome else None,
-        # A user who came by an answer link is not shown the obstacles, which are about other users.
-        obstacles=await state.services.open_requests.obstacles(request, strict=state.principal.strict)
-        if state.principal.request is None
-        else Obstacles(),
+        obstacles=await _obstacles_of(state, request),
     )
+
+
+async def _obstacles_of(state: ScopedState, request: Request) -> Obstacles:
+    """Return a request's obstacles; none for a user who came by an answer link, because they are about other users."""
+    if state.principal.request is not None:
+        return Obstacles()
+    return await state.services.open_requests.obstacles(request, strict=state.principal.strict)
 
 
 def _is_skipped_with_value(request: Request) -> bool:
@@ -273,25 +286,28 @@ def payload_of(request: Request, principal: Principal, code: str = "") -> Markup
     value = request.payload
     if request.kind == "attention" and isinstance(value, dict):
         value = {name: field_value for name, field_value in value.items() if name not in _INTERNAL_FIELDS} or None
-    # An approver has edited the payload. `payload` renders an object with these two keys as a comparison.
+    # An approver has edited the payload. An object with these two keys is rendered as a comparison.
     if request.original is not None:
         value = {"before": request.original, "after": value}
     can_open = not sees_redacted(principal)
-    return Markup("") if value is None else payload(with_documents(value, request.id, can_open=can_open, code=code))
+    if value is None:
+        return Markup("")
+    return render_payload(with_documents(value, request.id, can_open=can_open, code=code))
 
 
 def form_of(request: Request, entries: Entries | None, problems: Iterable[tuple[str, str]] = ()) -> Form:
     """Return a request's form. Its initial value is an approval's payload, or an earlier answer that was rejected."""
     initial = request.payload if request.kind == "approval" else request.answer
     # If `large` is set, the request may hold only a preview of the answer, which must not prefill the form.
-    initial = ABSENT if initial is None or request.large is not None else initial
+    if initial is None or request.large is not None:
+        initial = ABSENT
     # JSON holds only the UTC offset of a time. The name of its time zone is in the payload's type metadata.
     zones = zones_in(request.payload, notes_in(request._editable_type_metadata))
     return Form(
         schema_of(request),
         entries,
         problems,
-        known=initial,
+        initial=initial,
         mark=current_decimal_mark(),
         zones=zones,
         prefix=f"q-{request.id}-",
@@ -360,12 +376,13 @@ async def answer(state: ScopedState, request: Request, submitted: Mapping[str, s
         reason = submitted["reason"].strip() or None
         if decision == "approve":
             # If the request has changed since it was shown, do not parse the form: its untouched fields would get
-            # values that this person has not seen.
-            value = _edited_payload(request, entries) if seen_version in (request.seen, request.digest) else None
+            # values that this person has not seen. The digest names the current version too.
+            is_current = seen_version in (request.seen, request.digest)
+            value = _edited_payload(request, entries) if is_current else None
             body = ApproveBody(reason=reason, seen=seen_version, value=value)
-            return await vote(state, request, True, body)
+            return await vote(state, request, approved=True, body=body)
         if decision == "reject":
-            return await vote(state, request, False, VoteBody(reason=reason, seen=seen_version))
+            return await vote(state, request, approved=False, body=VoteBody(reason=reason, seen=seen_version))
         is_plain_decision = request.kind == "attention" and decision in ("retry", "accept")
         value = decision if is_plain_decision else _answer_value(request, decision, entries)
         return await respond(state, request, RespondBody(value=value, seen=seen_version))
@@ -392,7 +409,7 @@ def _edited_payload(request: Request, entries: Entries) -> Any:
     if request.schema_ is None or "form" not in entries:
         return None
     value, problems = parse_form(form_of(request, entries))
-    # If no field was touched, `read` returns the initial value itself.
+    # If no field was touched, `parse_form` returns the initial value itself.
     if value is request.payload:
         return None
     if value is ABSENT or value is None or problems:
@@ -413,7 +430,8 @@ def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
     if decision == "text" and (refusal := refusal_in(request, entries)):
         return refusal
     is_answer = decision in ("respond", "text") or (request.kind == "input" and not decision)
-    if not is_answer and not (request.kind == "attention" and decision == "skip"):
+    skips_step = request.kind == "attention" and decision == "skip"
+    if not (is_answer or skips_step):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))
     # A gate was added to the run from outside, so no Python type in the run's code loads its answer.
     parsed = parse_form(form_of(request, entries), is_typed=not request.gate)

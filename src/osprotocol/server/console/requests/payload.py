@@ -4,7 +4,7 @@
 table, a list of fields, a diff, or a before-and-after comparison. These choices are guesses from the shape of the data,
 and a wrong guess affects only the layout. Long parts are *folded*, which means collapsed in a ``<details>`` element.
 
-The template sees all globals of this module, including imports, so search it before renaming or removing a name.
+`_TEMPLATE_GLOBALS`, at the end of this file, lists what the template uses from here.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import difflib
 import re
 from collections import Counter
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from markupsafe import Markup
 
@@ -41,6 +41,13 @@ _FOLDED = re.compile(r'<details [^>]*data-folded="([0-9]+) ([a-z]+)"')
 
 DiffLine = tuple[str, str]
 """A line of a diff: its sign (``+``, ``-``, a space, or "" for a header) and its text."""
+
+
+class _Hunk(NamedTuple):
+    """Consecutive lines of a diff, which are either all visible or all folded."""
+
+    is_folded: bool
+    lines: list[DiffLine]
 
 
 def payload(value: Any) -> Markup:
@@ -71,7 +78,8 @@ def amounts_in(value: Mapping[str, Any]) -> dict[str, str]:
     """
     mark = current_decimal_mark()
     texts = {key: facts.number_text(key, part, mark) for key, part in value.items() if isinstance(part, str)}
-    return {key: text for key, text in texts.items() if text not in ("", value[key])} | facts.amounts_in(value, mark)
+    reformatted = {key: text for key, text in texts.items() if text not in ("", value[key])}
+    return reformatted | facts.amounts_in(value, mark)
 
 
 def number_text(value: float) -> str:
@@ -90,15 +98,17 @@ def is_block(value: Any) -> bool:
         return value.is_picture
     if isinstance(value, str):
         return len(value) > _MAX_INLINE_CHARACTERS or "\n" in value.strip()
-    return bool(value) and (isinstance(value, dict) or (isinstance(value, list) and not is_flat(value)))
+    if isinstance(value, list):
+        return not is_flat(value)
+    return isinstance(value, dict) and bool(value)
 
 
 def is_table(rows: list[Any]) -> bool:
     """Return whether a list has several items, all flat objects with the same few fields."""
     first = rows[0]
-    return (len(rows) > 1 and isinstance(first, dict) and 0 < len(first) <= _MAX_COLUMNS) and all(
-        isinstance(row, dict) and row.keys() == first.keys() and is_flat(row.values()) for row in rows
-    )
+    if len(rows) == 1 or not isinstance(first, dict) or not 0 < len(first) <= _MAX_COLUMNS:
+        return False
+    return all(isinstance(row, dict) and row.keys() == first.keys() and is_flat(row.values()) for row in rows)
 
 
 def change_in(value: Mapping[str, Any]) -> tuple[str, str] | None:
@@ -123,16 +133,20 @@ def changed_fields(
     """
     changed, unchanged = [], []
     for key in dict.fromkeys((*before, *after)):
+        if key not in before:
+            changed.append((key, "added"))
+        elif key not in after:
+            changed.append((key, "removed"))
         # Compare the JSON, because Python considers 1, 1.0 and True equal.
-        if key in before and key in after and encode(before[key]) == encode(after[key]):
-            unchanged.append((key, before[key]))
+        elif encode(before[key]) != encode(after[key]):
+            changed.append((key, "changed"))
         else:
-            changed.append((key, "added" if key not in before else "changed" if key in after else "removed"))
+            unchanged.append((key, before[key]))
     return changed, unchanged
 
 
-def changed_lines(before: Any, after: Any) -> list[tuple[bool, list[DiffLine]]]:
-    """Return the line-by-line diff of two texts, as hunks of the form (is folded, lines).
+def changed_lines(before: Any, after: Any) -> list[_Hunk]:
+    """Return the line-by-line diff of two texts.
 
     The list is empty if a value is not text, if both are single lines, or if either is too long to compare. The
     template then shows the values side by side.
@@ -142,45 +156,59 @@ def changed_lines(before: Any, after: Any) -> list[tuple[bool, list[DiffLine]]]:
     old, new = before.split("\n"), after.split("\n")
     if max(len(old), len(new)) > _MAX_COMPARED_LINES:
         return []
-    hunks: list[tuple[bool, list[DiffLine]]] = []
+    hunks: list[_Hunk] = []
     for tag, old_start, old_end, new_start, new_end in difflib.SequenceMatcher(None, old, new).get_opcodes():
-        if tag != "equal":
-            hunks.append(
-                (
-                    False,
-                    [
-                        *(("-", line) for line in old[old_start:old_end]),
-                        *(("+", line) for line in new[new_start:new_end]),
-                    ],
-                )
-            )
-            continue
-        unchanged = [(" ", line) for line in old[old_start:old_end]]
-        # Keep context next to a change, but not at the start or end of the text. Fold the rest if it is over two lines.
-        fold_start, fold_end = (
-            _CONTEXT_LINES if old_start else 0,
-            len(unchanged) - (_CONTEXT_LINES if old_end < len(old) else 0),
-        )
-        if fold_end - fold_start > 2:
-            hunks += [
-                (False, unchanged[:fold_start]),
-                (True, unchanged[fold_start:fold_end]),
-                (False, unchanged[fold_end:]),
-            ]
+        if tag == "equal":
+            unchanged = [(" ", line) for line in old[old_start:old_end]]
+            hunks += _fold_unchanged(unchanged, follows_change=old_start > 0, precedes_change=old_end < len(old))
         else:
-            hunks.append((False, unchanged))
+            removed = [("-", line) for line in old[old_start:old_end]]
+            added = [("+", line) for line in new[new_start:new_end]]
+            hunks.append(_Hunk(is_folded=False, lines=removed + added))
     return hunks
+
+
+def _fold_unchanged(lines: list[DiffLine], *, follows_change: bool, precedes_change: bool) -> list[_Hunk]:
+    """Keep `_CONTEXT_LINES` visible next to a change, and fold the other lines if they are more than two."""
+    fold_start = _CONTEXT_LINES if follows_change else 0
+    fold_end = len(lines) - _CONTEXT_LINES if precedes_change else len(lines)
+    if fold_end - fold_start <= 2:
+        return [_Hunk(is_folded=False, lines=lines)]
+    return [
+        _Hunk(is_folded=False, lines=lines[:fold_start]),
+        _Hunk(is_folded=True, lines=lines[fold_start:fold_end]),
+        _Hunk(is_folded=False, lines=lines[fold_end:]),
+    ]
 
 
 def diff_lines(text: str) -> list[DiffLine]:
     """Return the lines of a text that is itself a unified diff, such as git writes; empty for any other text."""
-    if "\n@@ -" not in f"\n{text}" or not ("\n+" in text or "\n-" in text):
+    has_hunk_header = text.startswith("@@ -") or "\n@@ -" in text
+    has_changed_line = "\n+" in text or "\n-" in text
+    if not (has_hunk_header and has_changed_line):
         return []
-    return [
-        (line[0], line[1:]) if line[:1] in ("+", "-", " ") and line[:4] not in ("+++ ", "--- ") else ("", line)
-        for line in text.split("\n")
-    ]
+    return [_split_sign(line) for line in text.split("\n")]
 
 
-_template = environment.get_template("_payload.html", globals=globals())
-"""The template, with this module's globals. Jinja is given them here, so this line must follow the definitions."""
+def _split_sign(line: str) -> DiffLine:
+    is_file_header = line.startswith(("+++ ", "--- "))
+    if line.startswith(("+", "-", " ")) and not is_file_header:
+        return line[0], line[1:]
+    return "", line
+
+
+_TEMPLATE_GLOBALS: dict[str, Any] = {
+    "ITEMS_SHOWN": ITEMS_SHOWN,
+    "amounts_in": amounts_in,
+    "change_in": change_in,
+    "changed_fields": changed_fields,
+    "changed_lines": changed_lines,
+    "diff_lines": diff_lines,
+    "encode": encode,
+    "is_block": is_block,
+    "is_document": is_document,
+    "is_flat": is_flat,
+    "is_table": is_table,
+    "number_text": number_text,
+}
+_template = environment.get_template("_payload.html", globals=_TEMPLATE_GLOBALS)

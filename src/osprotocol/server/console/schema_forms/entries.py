@@ -1,6 +1,7 @@
 """The *entries* of a form, which are the raw text of its HTML inputs, and the names of those inputs.
 
-Entries stay text until ``parsing.py`` reads them, so that a rejected form is shown again exactly as it was typed.
+Entries stay text until ``parsing.py`` reads them, so that a rejected form is shown again exactly as it was typed. A
+`Shape` describes one field, and ``shapes.py`` lists its kinds.
 
 An input's name is a JSON pointer below ``v``: ``v/items/0/price`` holds the price of the first item. A suffix with
 ``#`` marks an extra input of the same field. ``#on`` says that an optional group is filled in, ``#row`` lists the ids
@@ -70,13 +71,11 @@ def inputs_for(shape: Shape, value: Any, name: str, mark: DecimalMark) -> Entrie
         case Shape(kind="group"):
             return {f"{name}#on": ["on"] if shape.can_be_empty and isinstance(value, dict) else []}
         case Shape(kind="rows"):
-            count = len(value) if isinstance(value, list) else 0 if shape.can_be_empty else shape.min_items
+            rows_without_value = 0 if shape.can_be_empty else shape.min_items
+            count = len(value) if isinstance(value, list) else rows_without_value
             return {f"{name}#row": [str(row) for row in range(count)]}
         case Shape(kind="moment", has_picker=True):
-            parsed = MOMENT.fullmatch(value) if isinstance(value, str) else None
-            # Groups 1, 2 and 4 are the date, time and offset. The picker does not show the fraction of a second.
-            local, zone = (f"{parsed[1]}T{parsed[2]}", parsed[4] or "") if parsed else ("", "Z")
-            return {name: [local], f"{name}#zone": ["UTC" if zone == "Z" else zone]}
+            return _moment_inputs(value, name)
         # A required choice with a single option starts with that option selected.
         case Shape(options=((only_option, _),), required=True) if value is ABSENT:
             return {name: [only_option]}
@@ -95,3 +94,12 @@ def inputs_for(shape: Shape, value: Any, name: str, mark: DecimalMark) -> Entrie
             text = value if isinstance(value, str) else encode(value)
             is_number = shape.kind in ("integer", "number", "decimal") and NUMBER.fullmatch(text)
             return {name: [text.replace(".", mark or ".") if is_number else text]}
+
+
+def _moment_inputs(value: Any, name: str) -> Entries:
+    """Return the entries of a date-time picker and of its time zone. The picker shows no fraction of a second."""
+    parsed = MOMENT.fullmatch(value) if isinstance(value, str) else None
+    if parsed is None:
+        return {name: [""], f"{name}#zone": ["UTC"]}
+    date, time, _fraction, offset = parsed.groups(default="")
+    return {name: [f"{date}T{time}"], f"{name}#zone": ["UTC" if offset == "Z" else offset]}

@@ -134,9 +134,9 @@ class Form:
         schema: the JSON Schema of the value, or its shape.
         entries: the submitted entries; None before the form is submitted.
         problems: the validation errors, as (path, message).
-        known: the initial value; without one, the schema's defaults apply.
+        initial: the initial value; without one, the schema's defaults apply.
         mark: the reader's decimal mark, "." or ","; None if it is unknown.
-        zones: the time zone's name by the text of each time in `known`, so that a changed date gets the right offset.
+        zones: the time zone's name by the text of each time in `initial`, so that a changed date gets the right offset.
         prefix: the prefix of element ids, for pages with several forms.
         label: the label of the root field, if the schema has no title.
 
@@ -151,7 +151,7 @@ class Form:
         entries: Entries | None = None,
         problems: Iterable[tuple[str, str]] = (),
         *,
-        known: Any = ABSENT,
+        initial: Any = ABSENT,
         mark: DecimalMark = None,
         zones: Mapping[str, str] | None = None,
         prefix: str = "f",
@@ -163,7 +163,7 @@ class Form:
         self._fields: list[Field] = []
         """All fields of the tree, with each parent before its children."""
         shape = schema if isinstance(schema, Shape) else shape_of(schema, label)
-        self.root = self._add_field(fit_to_size_limit(shape, known), known, ROOT, "$")
+        self.root = self._add_field(fit_to_size_limit(shape, initial), initial, ROOT, "$")
         self.problems = [self._shown_problem(path, message) for path, message in problems]
         for invalid, message in self.problems:
             invalid.problem = f"{invalid.problem}; {message}" if invalid.problem else message
@@ -182,14 +182,13 @@ class Form:
             row_number: the suffix of the label of a list's row, such as " 2"; otherwise "".
         """
         is_default = initial is ABSENT
-        initial = shape.default if is_default else initial
-        initial = HIDDEN if shape.kind == "password" and initial == _SECRET_MASK else initial
-        shape, label = fit_to_value(shape, initial), f"{shape.label}{row_number}"
-        initial_inputs = inputs_for(shape, initial, name, self.mark)
-        # Show a named time zone, such as Europe/Berlin, instead of the bare offset in the value.
-        if f"{name}#zone" in initial_inputs and isinstance(initial, str) and "/" in self._zones.get(initial, ""):
-            initial_inputs[f"{name}#zone"] = [self._zones[initial]]
-        submitted = initial_inputs if self._entries is None else self._entries
+        if is_default:
+            initial = shape.default
+        if shape.kind == "password" and initial == _SECRET_MASK:
+            initial = HIDDEN
+        label = f"{shape.label}{row_number}"
+        shape = fit_to_value(shape, initial)
+        initial_inputs = self._initial_inputs(shape, initial, name)
         new_field = Field(
             shape=shape,
             name=name,
@@ -200,32 +199,58 @@ class Form:
             initial_value=initial,
             is_default=is_default,
             initial_inputs=initial_inputs,
-            inputs={
-                # For most kinds, an input that was not submitted counts as untouched.
-                key: submitted.get(key, [] if shape.kind in _OMITTED_WHEN_EMPTY else texts)
-                for key, texts in initial_inputs.items()
-            },
+            inputs=self._current_inputs(shape, initial_inputs),
         )
         self._fields.append(new_field)
-        child_prefix, initial_object = (
-            "" if name == ROOT else f"{new_field.full_label}, ",
-            initial if isinstance(initial, dict) else {},
-        )
-        for key, child_shape in shape.fields.items():
-            child_value = initial_object.get(shape.key_in(initial_object, key), ABSENT)
-            new_field.fields.append(
-                self._add_field(child_shape, child_value, child_name(name, key), f"{path}.{key}", child_prefix)
-            )
-        if shape.item is not None:
-            items = dict(enumerate(initial)) if isinstance(initial, list) else {}
-            # A row's id is its index in the initial list, and stays the same when other rows are removed. `index` is
-            # the row's current position, which labels and validation errors use.
-            for index, row_id in enumerate(rows_of(new_field.inputs, name)):
-                item, row_path = items.get(int(row_id), ABSENT), f"{path}[{index}]"
-                new_field.fields.append(
-                    self._add_field(shape.item, item, child_name(name, row_id), row_path, label_prefix, f" {index + 1}")
-                )
+        self._add_group_fields(new_field)
+        self._add_rows(new_field, label_prefix)
         return new_field
+
+    def _initial_inputs(self, shape: Shape, initial: Any, name: str) -> Entries:
+        """Return the entries with which the inputs of a field start."""
+        inputs = inputs_for(shape, initial, name, self.mark)
+        # Show a named time zone, such as Europe/Berlin, instead of the bare offset in the value.
+        if f"{name}#zone" in inputs and isinstance(initial, str) and "/" in self._zones.get(initial, ""):
+            inputs[f"{name}#zone"] = [self._zones[initial]]
+        return inputs
+
+    def _current_inputs(self, shape: Shape, initial_inputs: Entries) -> Entries:
+        """Return the submitted entries of a field's inputs, or the initial ones before the form is submitted."""
+        if self._entries is None:
+            return dict(initial_inputs)
+        if shape.kind in _OMITTED_WHEN_EMPTY:
+            return {name: self._entries.get(name, []) for name in initial_inputs}
+        # For the other kinds, an input that was not submitted counts as untouched.
+        return {name: self._entries.get(name, texts) for name, texts in initial_inputs.items()}
+
+    def _add_group_fields(self, group: Field) -> None:
+        """Give a group a nested field for each property. Other kinds of field have no properties."""
+        label_prefix = "" if group.name == ROOT else f"{group.full_label}, "
+        initial_object = group.initial_value if isinstance(group.initial_value, dict) else {}
+        for key, shape in group.shape.fields.items():
+            initial = initial_object.get(group.shape.key_in(initial_object, key), ABSENT)
+            name = child_name(group.name, key)
+            group.fields.append(self._add_field(shape, initial, name, f"{group.path}.{key}", label_prefix))
+
+    def _add_rows(self, list_field: Field, label_prefix: str) -> None:
+        """Give a list a nested field for each of its current rows. Other kinds of field have no rows."""
+        row_shape = list_field.shape.item
+        if row_shape is None:
+            return
+        initial_list = list_field.initial_value if isinstance(list_field.initial_value, list) else []
+        initial_by_row_id = dict(enumerate(initial_list))
+        # A row's id is its index in the initial list, and stays the same when other rows are removed. `index` is the
+        # row's current position, which labels and validation errors use.
+        for index, row_id in enumerate(rows_of(list_field.inputs, list_field.name)):
+            row = self._add_field(
+                row_shape,
+                initial=initial_by_row_id.get(int(row_id), ABSENT),
+                name=child_name(list_field.name, row_id),
+                path=f"{list_field.path}[{index}]",
+                label_prefix=label_prefix,
+                row_number=f" {index + 1}",
+            )
+            list_field.fields.append(row)
 
     @property
     def entries(self) -> Entries:
@@ -251,7 +276,8 @@ class Form:
         if action != "add" or len(rows) >= MAX_ROWS:
             return None
         # Never reuse a removed row's number: the new row would inherit its value.
-        row = str(max(map(int, (*rows, *rows_of(list_field.initial_inputs, name))), default=-1) + 1)
+        used_ids = (*rows, *rows_of(list_field.initial_inputs, name))
+        row = str(max(map(int, used_ids), default=-1) + 1)
         # Build the new row as a form of its own to get its defaults, then move its input names below the list's.
         new_row_entries = Form(list_field.shape.item, mark=self.mark).entries
         renamed_entries = {

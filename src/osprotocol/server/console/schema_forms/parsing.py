@@ -5,7 +5,9 @@ would therefore make changes that the user did not intend. So only *touched* fie
 raw text of their inputs) differ from what a browser would submit for the initial entries.
 
 `parse_form` is the entry point. `ABSENT` means that there is no value, so the key is omitted and its default applies.
-`HIDDEN` stands for a secret whose value the form does not know.
+`HIDDEN` stands for a secret whose value the form does not know. `Form` and `Field` are in ``fields.py``, and
+``shapes.py`` lists the kinds of field. `Field.typed` is the text that the user has entered, while ``is_typed`` is about
+Python types.
 """
 
 from __future__ import annotations
@@ -70,16 +72,17 @@ def parse_form(form: Form, *, is_typed: bool = False) -> ParsedForm:
             are omitted, so that the type supplies the originals.
     """
     parser = _Parser(form.mark, is_typed)
-    value, problems = parser.value_of(form.root), parser.problems
+    value = parser.value_of(form.root)
+    problems = parser.problems
     if value is ABSENT:
         return ParsedForm(ABSENT, tuple(problems) or (("$", "is required"),))
     # A field that could not be parsed is missing from the value. Do not report it again as violating the schema.
     reported_paths = tuple(path for path, _ in problems)
-    schema_problems = (
-        problem
-        for problem in problems_in(value, form.schema, Strictness.TYPE)
-        if not problem[0].startswith(reported_paths)
-    )
+    schema_problems = [
+        (path, message)
+        for path, message in problems_in(value, form.schema, Strictness.TYPE)
+        if not path.startswith(reported_paths)
+    ]
     return ParsedForm(value, (*problems, *schema_problems))
 
 
@@ -120,7 +123,8 @@ class _Parser:
                 stays omitted, instead of getting its default.
         """
         if not is_touched(field):
-            if field.is_default and not field.shape.required and (parent_is_prefilled or self._omits_default(field)):
+            is_optional_default = field.is_default and not field.shape.required
+            if is_optional_default and (parent_is_prefilled or self._omits_default(field)):
                 return ABSENT
             if field.initial_value is not ABSENT and not has_hidden(field.initial_value):
                 return field.initial_value
@@ -135,7 +139,8 @@ class _Parser:
         try:
             return _parse_leaf(field, self._mark)
         except InvalidValueError as error:
-            self.problems.append((field.path, error.problems[0][1]))
+            _, message = error.problems[0]
+            self.problems.append((field.path, message))
         except (ValueError, LimitExceededError) as error:
             self.problems.append((field.path, str(error)))
         return ABSENT
@@ -143,7 +148,8 @@ class _Parser:
     def _omits_default(self, field: Field) -> bool:
         """Return whether to omit an untouched default. Otherwise it is sent, so the answer records what was shown."""
         if field.initial_value is None:
-            return not field.shape.nullable and not any(field.typed)  # as in ``x: int = None``
+            # As in ``limit: int = None``: the default is None, but the schema would reject a null.
+            return not field.shape.nullable and not any(field.typed)
         if field.initial_value is ABSENT or field.initial_value is HIDDEN:
             return True
         is_inexact = self._is_typed and field.kind in _LOSSY_KINDS
@@ -198,7 +204,7 @@ def _parse_leaf(field: Field, mark: DecimalMark) -> Any:
         case "text" | "area" | "password":
             return _LINE_BREAK.sub("\n", field.value)
         case "integer" | "number":
-            number = _parse_number(parse_number(text, mark, whole=shape.kind == "integer"))
+            number = _to_int_or_float(parse_number(text, mark, whole=shape.kind == "integer"))
             return field.initial_value if number == field.initial_value else number  # 12 for 12.0 is not a change
         case "decimal":
             return _parse_decimal(field.value, shape, mark)
@@ -223,19 +229,18 @@ def _selected_options(field: Field) -> Any:
 
     In a list, the options of the initial value keep their order, and newly checked options follow.
     """
-    chosen, is_single_choice = (
-        [value for value, _ in field.shape.options if value in field.typed],
-        field.kind != "checkboxes",
-    )
+    chosen = [value for value, _ in field.shape.options if value in field.typed]
+    is_single_choice = field.kind != "checkboxes"
     if len(set(chosen)) != len(set(field.typed)):
         raise ValueError(f"{'must be one' if is_single_choice else 'has a value that is none'} of the options")
     if is_single_choice:
         return decode(chosen[0])
     still_selected = [value for value in field.initial_inputs[field.name] if value in chosen]
-    return [decode(value) for value in (*still_selected, *(value for value in chosen if value not in still_selected))]
+    newly_selected = [value for value in chosen if value not in still_selected]
+    return [decode(value) for value in (*still_selected, *newly_selected)]
 
 
-def _parse_number(text: str) -> int | float:
+def _to_int_or_float(text: str) -> int | float:
     """Convert normalized number text to an int if it has only digits, and otherwise to a finite float."""
     with suppress(ValueError):
         number = int(text) if text.removeprefix("-").isdigit() else float(text)
@@ -259,7 +264,11 @@ def _parse_decimal(raw_text: str, shape: Shape, mark: DecimalMark) -> Any:
     if shape.takes_text and re.match(r"\s*(\+|0\d)", raw_text):
         return raw_text  # a code or a phone number
     _check_decimal(text, shape.limits)
-    return _parse_number(text) if shape.takes_text and encode(_parse_number(text)) == text else text
+    if shape.takes_text:
+        number = _to_int_or_float(text)
+        if encode(number) == text:
+            return number
+    return text
 
 
 def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
@@ -285,13 +294,10 @@ def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
 
 def _parse_moment(field: Field, mark: DecimalMark) -> str:
     """Parse a date-time. If only the zone changed, keep the fraction of a second, which the picker does not show."""
-    local, initial_match = (
-        field.value,
-        MOMENT.fullmatch(field.initial_value) if isinstance(field.initial_value, str) else None,
-    )
-    if initial_match is not None and _normalized(field, [local]) == _normalized(
-        field, [first_of(field.initial_inputs, field.name)]
-    ):
-        # Groups 1 to 3 are the date, the time and the fraction.
-        local = f"{initial_match[1]}T{initial_match[2]}{initial_match[3] or ''}"
+    local = field.value
+    initial_match = MOMENT.fullmatch(field.initial_value) if isinstance(field.initial_value, str) else None
+    initial_local = first_of(field.initial_inputs, field.name)
+    if initial_match is not None and _normalized(field, [local]) == _normalized(field, [initial_local]):
+        date, time, fraction, _offset = initial_match.groups(default="")
+        local = f"{date}T{time}{fraction}"
     return parse_datetime(local, mark, field.zone)

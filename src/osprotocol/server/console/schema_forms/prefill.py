@@ -80,12 +80,9 @@ def fit_to_value(shape: Shape, value: Any) -> Shape:
     """
     if value is ABSENT or value is HIDDEN or value is None or shape.kind == "kept":
         return shape
-    is_mismatch = type(value) not in _TYPES_BY_KIND.get(shape.kind, (type(value),))
-    if shape.kind == "checkboxes" and not is_mismatch:
-        is_mismatch = has_hidden(value) or not set(map(encode, value)) <= dict(shape.options).keys()
-    if shape.kind == "rows" and not is_mismatch:
-        is_mismatch = len(value) > MAX_ROWS or sum(1 for _ in leaves_of(value)) > _MAX_LEAVES
-    if is_file(value) or ((is_mismatch or shape.kind == "json") and any(map(is_file, leaves_of(value)))):
+    is_mismatch = not _can_display(shape, value)
+    is_json = is_mismatch or shape.kind == "json"
+    if is_file(value) or (is_json and any(map(is_file, leaves_of(value)))):
         return _as_leaf(shape, "kept", FILE_HINTS)
     if is_mismatch:
         return _as_leaf(shape, "json", JSON_HINTS)
@@ -98,6 +95,17 @@ def fit_to_value(shape: Shape, value: Any) -> Shape:
         if shape.kind == "decimal" and NUMBER.fullmatch(value):
             return replace(shape, takes_text=False, hints=("A decimal number", *shape.hints[1:]))
     return shape
+
+
+def _can_display(shape: Shape, value: Any) -> bool:
+    """Return whether a value has the type that the control needs and, for a list, known options and few enough rows."""
+    if shape.kind in _TYPES_BY_KIND and type(value) not in _TYPES_BY_KIND[shape.kind]:
+        return False
+    if shape.kind == "checkboxes":
+        return not has_hidden(value) and set(map(encode, value)) <= dict(shape.options).keys()
+    if shape.kind == "rows":
+        return len(value) <= MAX_ROWS and sum(1 for _ in leaves_of(value)) <= _MAX_LEAVES
+    return True
 
 
 def _fits_picker(kind: str, text: str) -> bool:

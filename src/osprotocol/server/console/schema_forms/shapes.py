@@ -3,6 +3,10 @@
 The result is a tree of *shapes*. A `Shape` describes one field (its control, label and hints) without any value;
 ``fields.py`` adds the values. The schemas that pydantic writes get specific controls. Anything else becomes a text box
 for JSON, so a form exists for every schema.
+
+A schema is *resolved* once its ``$ref`` and "X or null" are unwrapped. `CONVERTED`, `DECIMAL` and `OTHER_NAMES` are
+keywords that osprotocol adds to schemas; see ``_values/schemas/reader.py``. A new kind of control must also be handled
+in ``prefill.py``, ``entries.py``, ``parsing.py`` and the template ``_form.html``.
 """
 
 from __future__ import annotations
@@ -122,7 +126,7 @@ class Shape:
 def shape_of(schema: Any, label: str = "Answer") -> Shape:
     """Return the tree of shapes for a schema. `label` names the root field if the schema has no title."""
     root = schema if isinstance(schema, Mapping) else {}
-    return _shape(root, root, label, True, ())
+    return _shape(root, root, label, required=True, references=())
 
 
 def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, references: tuple[str, ...]) -> Shape:
@@ -138,12 +142,8 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, refe
     """
     declared = schema if isinstance(schema, Mapping) else {}
     resolved, nullable, references = unwrap(declared, root, references)
-    title = str(declared.get("title") or "")
-    if title == name.title().replace("_", " ").strip():
-        title = ""  # pydantic derived it from the name
-    # The title of a referenced schema is the name of its class, which is a good label only for the root.
     shape = Shape(
-        label=title or str((resolved.get("title") if declared is root else "") or humanized(name)),
+        label=_label_of(declared, resolved, name, is_root=declared is root),
         help=str(resolved.get("description") or ""),
         required=required,
         nullable=nullable,
@@ -157,6 +157,18 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, refe
         default = unambiguous(str(shape.default)) if shape.kind in ("number", "decimal") else shape.default
         return replace(shape, hints=(*shape.hints, f"Default: {default}"))
     return shape
+
+
+def _label_of(declared: Schema, resolved: Schema, name: str, *, is_root: bool) -> str:
+    """Return a field's label. `declared` is its schema as written, and `resolved` the same after following ``$ref``."""
+    title = str(declared.get("title") or "")
+    title_by_pydantic = name.title().replace("_", " ").strip()
+    if title and title != title_by_pydantic:
+        return title
+    # The title of a referenced schema is the name of its class, which is a good label only for the root.
+    if is_root and resolved.get("title"):
+        return str(resolved["title"])
+    return humanized(name)
 
 
 def _choice_shape(resolved: Schema, shape: Shape) -> Shape | None:
@@ -174,8 +186,12 @@ def _choice_shape(resolved: Schema, shape: Shape) -> Shape | None:
         ]
     if not options:
         return None
-    is_fixed = len(options) == 1 and shape.required and not shape.nullable
-    kind = "fixed" if is_fixed else "radios" if len(options) <= _MAX_RADIOS else "select"
+    if len(options) == 1 and shape.required and not shape.nullable:
+        kind = "fixed"
+    elif len(options) <= _MAX_RADIOS:
+        kind = "radios"
+    else:
+        kind = "select"
     return replace(shape, kind=kind, options=tuple((encode(value), label) for value, label in options))
 
 
@@ -191,7 +207,7 @@ def _shape_by_type(resolved: Schema, shape: Shape, root: Schema, name: str, refe
     """Return `shape` with the control for the schema's type. If no control fits, it stays a JSON field."""
     match resolved.get("type"):
         case "string":
-            return _text_shape(resolved, shape, not references and resolved is root)
+            return _text_shape(resolved, shape, is_root=not references and resolved is root)
         case "integer":
             return replace(shape, kind="integer", hints=_number_hints(resolved, "a whole number"))
         case "number":
@@ -226,9 +242,14 @@ def _numeric_shape(variants: Sequence[Any], shape: Shape) -> Shape:
     because only text keeps its digits, but the type may also be ``float | str``.
     """
     by_type = {str(variant.get("type")): variant for variant in variants if isinstance(variant, Mapping)}
-    if len(variants) == 2 and by_type.keys() == {"integer", "number"}:
+    if len(variants) != 2:
+        return shape
+    if by_type.keys() == {"integer", "number"}:
         return replace(shape, kind="number", hints=_number_hints(by_type["number"]))
-    if len(variants) != 2 or by_type.keys() != {"number", "string"} or by_type["string"].keys() - {"type", "pattern"}:
+    if by_type.keys() != {"number", "string"}:
+        return shape
+    has_other_text_rules = bool(by_type["string"].keys() - {"type", "pattern"})
+    if has_other_text_rules:
         return shape
     number = by_type["number"]
     is_decimal = DECIMAL in number or "pattern" in by_type["string"]
@@ -259,13 +280,17 @@ def _text_shape(resolved: Schema, shape: Shape, is_root: bool) -> Shape:
 def _list_shape(resolved: Schema, shape: Shape, root: Schema, name: str, references: tuple[str, ...]) -> Shape:
     """Return the shape of a list: checkboxes if its items are a choice other than yes or no, and otherwise rows."""
     shape = replace(shape, hints=_size_hints(resolved, "minItems", "maxItems", "items"))
-    item = _shape(resolved["items"], root, singular(name), True, references)
-    if item.kind in ("radios", "select") and item.options != _YES_OR_NO and not item.nullable:
-        return replace(shape, kind="checkboxes", options=item.options)
+    row_shape = _shape(resolved["items"], root, singular(name), required=True, references=references)
+    if row_shape.kind in ("radios", "select") and row_shape.options != _YES_OR_NO and not row_shape.nullable:
+        return replace(shape, kind="checkboxes", options=row_shape.options)
     max_items = resolved.get("maxItems")
     min_items = int(resolved.get("minItems") or 0)
     return replace(
-        shape, kind="rows", item=item, min_items=min_items, max_items=max_items if isinstance(max_items, int) else None
+        shape,
+        kind="rows",
+        item=row_shape,
+        min_items=min_items,
+        max_items=max_items if isinstance(max_items, int) else None,
     )
 
 
@@ -303,8 +328,13 @@ def _number_text(value: Any) -> str:
 def _size_hints(resolved: Schema, min_keyword: str, max_keyword: str, unit: str) -> tuple[str, ...]:
     """Return a hint such as ``From 2 to 5 items``; none without bounds. "At least 1 character" is left out."""
     low, high = resolved.get(min_keyword), resolved.get(max_keyword)
-    low = None if unit == "characters" and low == 1 else low
-    unit = unit.removesuffix("s") if (high if high is not None else low) == 1 else unit
+    if unit == "characters" and low == 1:
+        low = None
+    last_number = low if high is None else high
+    if last_number == 1:
+        unit = unit.removesuffix("s")
     if low and high:
         return (f"Exactly {low} {unit}",) if low == high else (f"From {low} to {high} {unit}",)
-    return (f"At least {low} {unit}",) if low else ((f"At most {high} {unit}",) if high is not None else ())
+    if low:
+        return (f"At least {low} {unit}",)
+    return () if high is None else (f"At most {high} {unit}",)

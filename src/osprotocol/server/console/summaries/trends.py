@@ -17,6 +17,9 @@ from osprotocol.server.console.summaries.chart import Chart, Column, chart
 
 T = TypeVar("T")
 _Median = Callable[[Iterable[T]], int | None]
+"""Returns the median duration of samples in milliseconds; None if there are none."""
+_UrlFor = Callable[[str, datetime, datetime], str]
+"""Returns the URL that lists the runs that ended with a status between two instants."""
 
 _LAST_DAY_HOURS = range(23, -1, -1)
 """The hours of the last day, oldest first. `_DAY_BEFORE_HOURS` has the 24 hours before those."""
@@ -25,6 +28,7 @@ _NOISE_MS = 20
 _SLOWDOWN_FACTOR = 1.5
 """A median counts as slower only if it has grown by at least this factor, and by at least `_NOISE_MS`."""
 _SPARKLINE_HEIGHT_PX = 20
+_CHART_HEIGHT_PX = 72
 
 
 class Timing(NamedTuple):
@@ -48,71 +52,118 @@ class Timing(NamedTuple):
     def lost_ms(self) -> int:
         """How much slower the last hour or day, whichever is worse, is than the day before; 0 for a small change."""
         worst = max(self.day or 0, self.hour or 0)
-        is_slower = self.before is not None and worst >= max(self.before * _SLOWDOWN_FACTOR, self.before + _NOISE_MS)
-        return worst - (self.before or 0) if is_slower else 0
+        if self.before is None:
+            return 0
+        threshold = max(self.before * _SLOWDOWN_FACTOR, self.before + _NOISE_MS)
+        return worst - self.before if worst >= threshold else 0
+
+
+class _OutcomeTrend(NamedTuple):
+    """The numbers of runs that ended with one status. ``workflow.html`` unpacks the fields in this order.
+
+    Attributes:
+        day: the runs of the last 24 hours.
+        before: the runs of the 24 hours before those.
+        hours: a chart of the runs of each hour.
+    """
+
+    status: str
+    day: int
+    before: int
+    hours: Chart
 
 
 class Trends(NamedTuple):
     """The charts and numbers on the page of a workflow.
 
     Attributes:
-        outcomes: a tuple for each status: the status, its runs in the last 24 hours, its runs in the 24 hours before,
-            and its chart.
+        outcomes: the numbers of runs for each final status.
         runs: the durations of completed runs.
         steps: the durations of each step. Steps that have slowed down most come first, then the slowest.
     """
 
-    outcomes: list[tuple[str, int, int, Chart]]
+    outcomes: list[_OutcomeTrend]
     runs: Timing
     steps: list[Timing]
 
 
-def trends_of(history: DurationHistory, now: datetime, url_for: Callable[[str, datetime, datetime], str]) -> Trends:
-    """Return the trends. `url_for` returns the URL of the runs that ended with a status between two instants."""
-
-    def column(hours_ago: int, status: str, value: int, label: str = "") -> Column:
-        start, end = now - timedelta(hours=hours_ago + 1), now - timedelta(hours=hours_ago)
-        # Only durations have a label. They are drawn in the color of "in-progress", and still link to `status`.
-        return Column(start, url_for(status, start, end), {"in-progress" if label else status: value}, label)
-
-    def timing(
-        name: str, samples: Mapping[int, Sequence[T]], median_of: _Median[T], hours: Sequence[int], height: int
-    ) -> Timing:
-        def median(*period: int) -> int | None:
-            return median_of(sample for hours_ago in period for sample in samples.get(hours_ago, ()))
-
-        medians = {hours_ago: median(hours_ago) for hours_ago in hours}
-        # A median of 0 ms is drawn as 1, so that it differs from an hour without samples.
-        columns = [
-            column(hours_ago, "completed", 0 if ms is None else ms or 1, duration(ms))
-            for hours_ago, ms in medians.items()
-        ]
-        return Timing(
-            name,
-            median(*_DAY_BEFORE_HOURS),
-            median(*_LAST_DAY_HOURS),
-            medians[0],
-            chart(columns, height, shows_medians=True),
-        )
-
-    runs_by_hour = {
-        hours_ago: [run for run in history.runs if run.hours_ago == hours_ago]
-        for hours_ago in (*_DAY_BEFORE_HOURS, *_LAST_DAY_HOURS)
-    }
+def trends_of(history: DurationHistory, now: datetime, url_for: _UrlFor) -> Trends:
+    """Return the trends of one workflow. `url_for` provides the link of each column."""
+    builder = _TrendBuilder(now, url_for)
+    both_days = (*_DAY_BEFORE_HOURS, *_LAST_DAY_HOURS)
+    runs_by_hour = {hours_ago: [run for run in history.runs if run.hours_ago == hours_ago] for hours_ago in both_days}
     outcomes = []
     for status in OUTCOMES:
-        day_counts, day_before_counts = (
-            [weighted_count(runs_by_hour[hours_ago], status) for hours_ago in period]
-            for period in (_LAST_DAY_HOURS, _DAY_BEFORE_HOURS)
-        )
-        columns = [column(hours_ago, status, runs) for hours_ago, runs in zip(_LAST_DAY_HOURS, day_counts, strict=True)]
-        outcomes.append((status, sum(day_counts), sum(day_before_counts), chart(columns)))
-    completed_by_hour = {
-        hours_ago: [run for run in runs if run.status == "completed"] for hours_ago, runs in runs_by_hour.items()
-    }
+        count_by_hour = {hours_ago: weighted_count(runs, status) for hours_ago, runs in runs_by_hour.items()}
+        outcomes.append(builder.outcome_trend(status, count_by_hour))
+
     steps = [
-        timing(name, samples_by_hour, median_ms, list(runs_by_hour), _SPARKLINE_HEIGHT_PX)
+        builder.timing(name, samples_by_hour, median_ms, charted_hours=both_days, height=_SPARKLINE_HEIGHT_PX)
         for name, samples_by_hour in history.steps.items()
     ]
     steps.sort(key=lambda step: (-step.lost_ms, -(step.day or 0)))
-    return Trends(outcomes, timing("", completed_by_hour, weighted_median_ms, _LAST_DAY_HOURS, 72), steps)
+
+    completed_by_hour = {
+        hours_ago: [run for run in runs if run.status == "completed"] for hours_ago, runs in runs_by_hour.items()
+    }
+    whole_runs = builder.timing(
+        "", completed_by_hour, weighted_median_ms, charted_hours=_LAST_DAY_HOURS, height=_CHART_HEIGHT_PX
+    )
+    return Trends(outcomes, whole_runs, steps)
+
+
+class _TrendBuilder:
+    """Turns values by hour into totals and charts, whose columns link to the runs of their hour."""
+
+    def __init__(self, now: datetime, url_for: _UrlFor) -> None:
+        self._now = now
+        self._url_for = url_for
+
+    def outcome_trend(self, status: str, count_by_hour: Mapping[int, int]) -> _OutcomeTrend:
+        """Return the totals of both days for one status, with a chart of the last day."""
+        columns = []
+        for hours_ago in _LAST_DAY_HOURS:
+            start, end = self._interval(hours_ago)
+            columns.append(Column(start, self._url_for(status, start, end), {status: count_by_hour[hours_ago]}))
+        return _OutcomeTrend(
+            status,
+            day=sum(count_by_hour[hours_ago] for hours_ago in _LAST_DAY_HOURS),
+            before=sum(count_by_hour[hours_ago] for hours_ago in _DAY_BEFORE_HOURS),
+            hours=chart(columns),
+        )
+
+    def timing(
+        self,
+        name: str,
+        samples_by_hour: Mapping[int, Sequence[T]],
+        median_of: _Median[T],
+        *,
+        charted_hours: Sequence[int],
+        height: int,
+    ) -> Timing:
+        """Return the medians of a step or of whole runs, with a chart that is `height` pixels tall."""
+
+        def median_in(hours: Iterable[int]) -> int | None:
+            return median_of(sample for hours_ago in hours for sample in samples_by_hour.get(hours_ago, ()))
+
+        median_by_hour = {hours_ago: median_in([hours_ago]) for hours_ago in charted_hours}
+        columns = [self._duration_column(hours_ago, ms) for hours_ago, ms in median_by_hour.items()]
+        return Timing(
+            name,
+            before=median_in(_DAY_BEFORE_HOURS),
+            day=median_in(_LAST_DAY_HOURS),
+            hour=median_by_hour[0],
+            hours=chart(columns, height, shows_medians=True),
+        )
+
+    def _duration_column(self, hours_ago: int, ms: int | None) -> Column:
+        """Return the column of one hour's median, which links to the runs that completed in that hour."""
+        start, end = self._interval(hours_ago)
+        label = duration(ms)
+        # A median of 0 ms is drawn as 1, so that it differs from an hour without samples.
+        drawn_ms = 0 if ms is None else (ms or 1)
+        # The status only chooses the color.
+        return Column(start, self._url_for("completed", start, end), {"in-progress": drawn_ms}, label)
+
+    def _interval(self, hours_ago: int) -> tuple[datetime, datetime]:
+        return self._now - timedelta(hours=hours_ago + 1), self._now - timedelta(hours=hours_ago)

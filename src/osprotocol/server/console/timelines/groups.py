@@ -86,7 +86,8 @@ class Group:
     def limited(self) -> Bar | None:
         """The last member that is waiting for a limit, or else the last that has waited; None if none has waited."""
         waited = [bar for bar in self.bars if bar.limit_waits]
-        return max(reversed(waited), key=lambda bar: bar.is_queued, default=None)
+        candidates = [bar for bar in waited if bar.is_queued] or waited
+        return candidates[-1] if candidates else None
 
     @property
     def activities(self) -> dict[str, int]:
@@ -115,7 +116,8 @@ def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], 
         all_entries.sort(key=_started_at)
     default_limit = MAX_ROWS if view.only == "all" else DEFAULT_ENTRIES
     # While a group is expanded, `view.rows` applies to that group instead of the timeline.
-    return _keep_newest(all_entries, min(max(default_limit, 0 if view.group else view.rows), MAX_ROWS), view)
+    limit = default_limit if view.group else max(default_limit, view.rows)
+    return _keep_newest(all_entries, min(limit, MAX_ROWS), view)
 
 
 def _branch_key(position: str | None) -> str:
@@ -124,7 +126,10 @@ def _branch_key(position: str | None) -> str:
     The numbers of a position alternate between operations and branches, and the key keeps only the enclosing
     operations. ``3.1.1`` and ``3.2.1`` both have the key ``3``, and the top level has "".
     """
-    return "" if position is None or "." not in position else ".".join(position.split(".")[:-1:2])
+    if position is None:
+        return ""
+    *enclosing, _own_number = position.split(".")
+    return ".".join(enclosing[::2])
 
 
 def _item_captions(bars: Sequence[Bar]) -> dict[Bar, str]:
@@ -156,11 +161,15 @@ def _group(bars: list[Bar], view: ViewOptions) -> Group:
     if any(bar.run and bar.title for bar in bars):
         shown += others[:MAX_UNGROUPED]
     is_selection_hidden = selected is not None and selected not in shown and selected in bars
-    is_open = is_selection_hidden or view.group == bars[0].key
+    is_requested = view.group == bars[0].key
+    is_open = is_selection_hidden or is_requested
     if is_open:
-        limit = min(max(len(shown) + DEFAULT_GROUP_ROWS, view.rows if view.group == bars[0].key else 0), MAX_ROWS)
-        shown = [*urgent, *others][:limit]
-        shown += [selected] if selected is not None and is_selection_hidden and selected not in shown else []
+        limit = len(shown) + DEFAULT_GROUP_ROWS
+        if is_requested:
+            limit = max(limit, view.rows)
+        shown = [*urgent, *others][: min(limit, MAX_ROWS)]
+        if selected is not None and is_selection_hidden and selected not in shown:
+            shown.append(selected)
     counts = Counter(bar.state for bar in bars if not bar.is_superseded)
     return Group(bars, shown, counts, is_open)
 
@@ -180,8 +189,9 @@ def _keep_newest(all_entries: list[Bar | Group], limit: int, view: ViewOptions) 
     Those are the selected bar, expanded groups, and the last `DEFAULT_GROUP_ROWS` urgent entries.
     """
     earlier = all_entries[:-limit]
+    urgent = [entry for entry in earlier if _is_urgent(entry)]
     # A group holds lists and cannot be hashed, so the set holds identities.
-    urgent_ids = {id(entry) for entry in [entry for entry in earlier if _is_urgent(entry)][-DEFAULT_GROUP_ROWS:]}
+    urgent_ids = {id(entry) for entry in urgent[-DEFAULT_GROUP_ROWS:]}
     kept_earlier = [entry for entry in earlier if id(entry) in urgent_ids or entry is view.selected or _is_open(entry)]
     return [*kept_earlier, *all_entries[-limit:]], len(earlier) - len(kept_earlier)
 

@@ -6,7 +6,8 @@
 
 A retry lists positions in its event. A *forgotten* operation executes again, so its bar is *superseded* and the
 repetition gets a new bar. An *offered* result may be reused, and then keeps its bar. In this file, an *attempt* is
-always one of the whole run, and a *try* is one execution of a step.
+always one of the whole run, and a *try* is one execution of a step. A *limit* is a concurrency or rate limit
+for which a step waits in a queue. The event types are listed in ``protocol/events.py``.
 """
 
 from __future__ import annotations
@@ -245,10 +246,10 @@ class Timeline:
         self._current_bars: dict[str, Bar] = {}
         """The bars that later events update, by position.
 
-        A request is under ``?POSITION``, or under its id if it has no position.
+        A request is under `_request_key` of its position, or under its id if it has no position.
         """
         self._reusable_bars: dict[str, Bar] = {}
-        """The bars whose results a retry has offered for reuse, by position. See `_try_reuse`."""
+        """The bars whose results a retry has offered for reuse, by position. See `_restore_reused_bar`."""
         self._bar_by_request_id: dict[str, Bar] = {}
         self._rows: list[Bar] | None = None
         """The cached result of `rows`; None after any change."""
@@ -339,7 +340,7 @@ class Timeline:
             case "run.offered":
                 self._set_aside(data)
             case "run.paused":
-                self.pauses.append(Span(str(data.get("by") or ""), event.at, None, data.get("reason")))
+                self.pauses.append(Span(str(data.get("by") or ""), event.at, reason=data.get("reason")))
             case "run.resumed" | "run.cancelling" if self.pause is not None:
                 self.pause.ended_at = event.at
             case "steps.running":
@@ -349,18 +350,18 @@ class Timeline:
             case "request.closed":
                 bar = self._bar_by_request_id.get(str(data.get("requestId")))
                 if bar is not None and bar.ended_at is None:
-                    bar.ended_at, bar.outcome, bar.by = event.at, str(data.get("outcome") or "closed"), data.get("by")
+                    bar.ended_at = event.at
+                    bar.outcome = str(data.get("outcome") or "closed")
+                    bar.by = data.get("by")
             case "request.completed":
                 # The code received the answer. A retried or forked run has no other event for the closing.
-                bar = self._current_bars.get(f"?{event.key}")
+                bar = self._current_bars.get(_request_key(event.key))
                 if bar is not None and bar.ended_at is None:
                     bar.ended_at, bar.outcome = event.at, "answered"
-            # The start, retry or end of an operation. If the event only reuses an earlier result, `_try_reuse` restores
-            # the old bar instead.
-            case event_type if (
-                event.key is not None and event_type in _START_EVENTS | _END_EVENTS and not self._try_reuse(event, data)
-            ):
-                self._apply_operation(event, event.key, data)
+            case event_type if event_type in _START_EVENTS | _END_EVENTS and event.key is not None:
+                was_restored = self._restore_reused_bar(event, data)
+                if not was_restored:
+                    self._apply_operation(event, event.key, data)
 
     def _apply_limit_waits(self, event: Event | EventHead) -> None:
         """Begin or end a step's wait for its limit. A step that waits has a bar before its first try."""
@@ -370,17 +371,18 @@ class Timeline:
             _end_limit_wait(bar, event.at)
         if event.type == STEP_QUEUED:
             data = event.data if isinstance(event.data, dict) else {}
-            bar = bar or self._add_bar(key, key, "step", event.name or "step", key, event.at)
+            bar = bar or self._add_operation_bar(key, "step", event.name or "step", event.at)
             # Reopen the bar, which was marked as abandoned if the step's worker died during a try.
-            bar.ended_at, bar.outcome, bar.last_try_at = None, "", None
-            bar.limit_waits += (Span(str(data.get("limit", "")), event.at, None, data.get("reason")),)
+            _reopen(bar)
+            bar.last_try_at = None
+            bar.limit_waits += (Span(str(data.get("limit", "")), event.at, reason=data.get("reason")),)
 
     def _apply_undos(self, event: Event | EventHead) -> None:
         """Add a bar for each skipped undo, and mark the bars of a block that has rolled back."""
         position = event.key or ""
         data = event.data if isinstance(event.data, dict) else {}
         for undo in self._undos.read(event.number, event.type, position, event.name or "", data):
-            bar = self._add_bar(undo.position, undo.position, "step", undo.name, undo.position, event.at)
+            bar = self._add_operation_bar(undo.position, "step", undo.name, event.at)
             bar.is_undo = True
             bar.ended_at, bar.outcome = event.at, "skipped"
         if event.type == STARTED:
@@ -393,22 +395,25 @@ class Timeline:
     def _add_to_saga_blocks(self, bar: Bar, position: str) -> None:
         """Mark a new bar as an undo if a rollback is under way, and add it to each saga block that contains it."""
         bar.is_undo = self._undos.is_undo(position)
-        for group in groups_around(position) if self._bars_by_block else ():
+        if not self._bars_by_block:
+            return
+        for group in groups_around(position):
             if group in self._bars_by_block:
                 self._bars_by_block[group].append(bar)
 
     def _begin_chapter(self, event: Event | EventHead) -> None:
         """Discard the history so far. Only the run's status and its current pause carry over to the new chapter."""
-        status, pause = self.statuses[-1].name if self.statuses else "in-progress", self.pause
+        status = self.statuses[-1].name if self.statuses else "in-progress"
+        pause = self.pause
         # Reset every attribute to its initial value.
         self.__dict__.update(vars(Timeline(self.event)))
         self.chapter, self.created_at, self.latest_at = event.name, event.at, event.at
         self._enter_status(status, event.at)
         if pause is not None:
-            self.pauses.append(Span(pause.name, event.at, None, pause.reason))
+            self.pauses.append(Span(pause.name, event.at, reason=pause.reason))
 
-    def _try_reuse(self, event: Event | EventHead, data: dict[str, Any]) -> bool:
-        """Return whether the event only reuses a result from before a retry; if so, make the old bar current again.
+    def _restore_reused_bar(self, event: Event | EventHead, data: dict[str, Any]) -> bool:
+        """Make the old bar current again if the event only reuses a result from before a retry; return whether so.
 
         A reused result is an end event with the old bar's name and no ``startedAt``. In either case, the old bar stops
         being reusable.
@@ -445,29 +450,29 @@ class Timeline:
         """End the bars of the operations that a retry executes again."""
         self._set_aside(data)
         for position in data.get("forgotten", ()):
-            for key in (position, f"?{position}"):
+            for key in (position, _request_key(position)):
                 bar = self._current_bars.pop(key, None)
                 if bar is not None:
                     bar.is_superseded = True
-                    bar.ended_at, bar.outcome = bar.ended_at or at, bar.outcome or "abandoned"
+                    _abandon(bar, at)
 
     def _set_aside(self, data: dict[str, Any]) -> None:
         """Move the bars of the positions that an event offers for reuse to `_reusable_bars`."""
         positions = [position for position in data.get("offered", ()) if position in self._current_bars]
         self._reusable_bars |= {position: self._current_bars.pop(position) for position in positions}
 
-    def _add_bar(
-        self, current_key: str, key: str, kind: str, name: str, position: str | None, started_at: datetime
-    ) -> Bar:
-        """Create a bar, and store it in `_current_bars` under `current_key`.
+    def _add_operation_bar(self, position: str, kind: str, name: str, started_at: datetime) -> Bar:
+        """Add the bar of a step, a sleep or a child run, and make it the current bar of its position."""
+        bar = self._add_bar(key=position, kind=kind, name=name, position=position, started_at=started_at)
+        self._current_bars[position] = bar
+        return bar
 
-        For an operation, `current_key`, `key` and `position` are all the same. They differ only for a request. A bar
-        that appears before the first attempt was copied from another run.
-        """
+    def _add_bar(self, *, key: str, kind: str, name: str, position: str | None, started_at: datetime) -> Bar:
+        """Append a new bar. The caller stores it in `_current_bars`."""
+        # A bar that appears before the first attempt was copied from another run.
         bar = Bar(key, kind, name, position, started_at, self.attempt, is_inherited=not self.attempts)
         self.bars.append(bar)
         self._add_to_saga_blocks(bar, position or "")
-        self._current_bars[current_key] = bar
         return bar
 
     def _started_at(self, event: Event | EventHead, data: dict[str, Any]) -> datetime:
@@ -481,10 +486,11 @@ class Timeline:
         """Apply a ``steps.running`` event, which lists the long-running steps with their try and progress."""
         for step in data.get("steps", ()):
             key, progress = str(step["key"]), step.get("progress")
-            bar = self._current_bars.get(key) or self._add_bar(
-                key, key, "step", step["name"], key, self._started_at(event, step)
-            )
-            bar.tries, bar.ended_at, bar.outcome = int(step["attempt"]), None, ""
+            bar = self._current_bars.get(key)
+            if bar is None:
+                bar = self._add_operation_bar(key, "step", step["name"], self._started_at(event, step))
+            bar.tries = int(step["attempt"])
+            _reopen(bar)
             bar.progress = None if progress is None else ExecutionProgress(**progress)
             bar.title = step.get("title")
             self.running_steps[key] = bar
@@ -495,14 +501,15 @@ class Timeline:
     def _abandon_running_steps(self, at: datetime) -> None:
         """Mark the running steps as abandoned: their worker died, or the run ended."""
         for bar in self.running_steps.values():
-            bar.ended_at, bar.outcome = bar.ended_at or at, bar.outcome or "abandoned"
+            _abandon(bar, at)
         self.running_steps.clear()
 
     def _apply_operation(self, event: Event | EventHead, key: str, data: dict[str, Any]) -> None:
-        """Apply the start, retry or end of a step, a sleep or a child run."""
+        """Apply the start, retry or end of a step, a sleep or a child run. `key` is its position."""
+        # For example, ``step.failed`` has the kind ``step`` and the phase ``failed``.
         kind, _, phase = event.type.partition(".")
         started_at = self._started_at(event, data)
-        bar = self._current_bars.get(key) or self._add_bar(key, key, kind, event.name or kind, key, started_at)
+        bar = self._current_bars.get(key) or self._add_operation_bar(key, kind, event.name or kind, started_at)
         self.running_steps.pop(key, None)
         bar.event = event.number
         bar.title = data.get("title")
@@ -519,21 +526,42 @@ class Timeline:
         if event.type in _END_EVENTS:
             bar.ended_at, bar.last_try_at = event.at, started_at
             bar.outcome = str(data.get("status") or phase) if kind == "child" else phase
-            bar.tries = int(data.get("attempts", bar.tries)) if phase == "failed" else bar.tries
+        if phase == "failed":
+            bar.tries = int(data.get("attempts", bar.tries))
 
     def _apply_request(self, event: Event | EventHead, data: dict[str, Any]) -> None:
         """Add a bar for a request, or reopen the bar that the request already has."""
         request_id = str(data.get("requestId"))
         existing = self._bar_by_request_id.get(request_id)
         if existing is not None:
-            existing.ended_at, existing.outcome = None, ""  # the answer was rejected, so the request reopens
+            _reopen(existing)  # the answer was rejected
             return
-        name, kind = str(data.get("prompt") or event.name or "question"), str(data.get("kind") or event.name)
-        current_key = request_id if event.key is None else f"?{event.key}"
-        bar = self._bar_by_request_id[request_id] = self._add_bar(
-            current_key, request_id, kind, name, event.key, event.at
+        bar = self._add_bar(
+            key=request_id,
+            kind=str(data.get("kind") or event.name),
+            name=str(data.get("prompt") or event.name or "question"),
+            position=event.key,
+            started_at=event.at,
         )
         bar.event = event.number
+        self._bar_by_request_id[request_id] = bar
+        self._current_bars[request_id if event.key is None else _request_key(event.key)] = bar
+
+
+def _request_key(position: str | None) -> str:
+    """Return the key of a request in `Timeline._current_bars`, which differs from that of a step at its position."""
+    return f"?{position}"
+
+
+def _reopen(bar: Bar) -> None:
+    bar.ended_at = None
+    bar.outcome = ""
+
+
+def _abandon(bar: Bar, at: datetime) -> None:
+    """End a bar without a result, unless it has already ended."""
+    bar.ended_at = bar.ended_at or at
+    bar.outcome = bar.outcome or "abandoned"
 
 
 def _end_limit_wait(bar: Bar, at: datetime) -> None:
@@ -569,18 +597,15 @@ class TimeBreakdown:
 def time_breakdown(timeline: Timeline, now: datetime) -> TimeBreakdown:
     """Return the breakdown of the run's elapsed time."""
     zero = timedelta(0)
-    time_by_status, paused_by_status = (
-        dict.fromkeys(_UNFINISHED_STATUSES, zero),
-        dict.fromkeys(_UNFINISHED_STATUSES, zero),
-    )
+    time_by_status = dict.fromkeys(_UNFINISHED_STATUSES, zero)
+    paused_by_status = dict.fromkeys(_UNFINISHED_STATUSES, zero)
     for span in timeline.statuses:
         if span.name in time_by_status:
             time_by_status[span.name] += span.length(now)
             for pause in timeline.pauses:
-                overlap = Span(
-                    "", max(span.started_at, pause.started_at), min(span.ended_at or now, pause.ended_at or now)
-                )
-                paused_by_status[span.name] += overlap.length(now)
+                overlap_start = max(span.started_at, pause.started_at)
+                overlap_end = min(span.ended_at or now, pause.ended_at or now)
+                paused_by_status[span.name] += max(zero, overlap_end - overlap_start)
     until = timeline.ended_at or now
     next_starts = [*(attempt.started_at for attempt in timeline.attempts[1:]), until]
     attempt_ends = [attempt.ended_at for attempt in timeline.attempts]

@@ -1,7 +1,8 @@
 """Lays out a run's `Timeline` as the waterfall chart of the console, without any I/O.
 
 `waterfall` returns a row for each bar or group of similar bars, which ``_run_timeline.html`` draws. All positions and
-widths are in percent of the chart's width.
+widths are in percent of the chart's width. A `Bar` is one operation or request of the run, and a `Span` an attempt or a
+pause (see `timeline.py`). `groups.py` chooses which bars get a row, and which form a `Group`.
 
 Hours of waiting would leave no space for seconds of work, so long idle intervals can be *folded*: each gets a fixed
 width, and a mark that shows where time is cut out.
@@ -24,6 +25,9 @@ _FOLD_WIDTH = 12.0
 _MAX_FOLDS = 5
 _MIN_IDLE_SHARE = 0.6
 """Idle intervals are folded only if together they take more than this share of the displayed time."""
+_MIN_FOLD_SHARE = 0.15
+"""An idle interval must be longer than this share of the displayed time, and than `_MIN_FOLD_LENGTH`, to be folded."""
+_MIN_FOLD_LENGTH = timedelta(seconds=2)
 _MIN_WIDTH = 0.35
 """The minimum width of a piece, which keeps short operations visible."""
 _MIN_UNFOLDED = timedelta(seconds=1)
@@ -35,6 +39,21 @@ _MERGE_GAP = 0.25
 """Members of a group that are closer together than this, in percent, are drawn as one piece."""
 _MAX_PAUSES = 20
 _MAX_FAILURE_TICKS = 400
+
+
+class _Interval(NamedTuple):
+    """A period of time. An instant is an interval of length zero."""
+
+    start: datetime
+    end: datetime
+
+    @property
+    def length(self) -> timedelta:
+        return self.end - self.start
+
+
+def _total_length(intervals: Sequence[_Interval]) -> timedelta:
+    return sum((interval.length for interval in intervals), timedelta(0))
 
 
 class Piece(NamedTuple):
@@ -157,39 +176,47 @@ class Scale:
         return Piece(left, round(max(right - left, _MIN_WIDTH), 3), style, label, state)
 
 
-def _busy_intervals(bar: Bar, ended_at: datetime) -> list[tuple[datetime, datetime]]:
-    """Return the intervals of a bar that must not be folded. An instant is an interval of length zero.
+def _instant(at: datetime) -> _Interval:
+    return _Interval(at, at)
+
+
+def _busy_intervals(bar: Bar, ended_at: datetime) -> list[_Interval]:
+    """Return the intervals of a bar that must not be folded.
 
     For a step, these are its last try and each failure. Any other bar only waits, so they are its start and its end.
     """
     if bar.kind != "step":
-        return [(bar.started_at, bar.started_at), (ended_at, ended_at)]
-    last_try = bar.last_try_at or bar.work_started_at or ended_at, ended_at
-    return [last_try, *((failed.at, failed.at) for failed in bar.failures)]
+        return [_instant(bar.started_at), _instant(ended_at)]
+    last_try = _Interval(bar.last_try_at or bar.work_started_at or ended_at, ended_at)
+    return [last_try, *(_instant(failed.at) for failed in bar.failures)]
 
 
-def foldable_intervals(timeline: Timeline, start: datetime, end: datetime) -> list[tuple[datetime, datetime]]:
-    """Return the intervals to fold, in time order: the longest in which no step ran and nothing began or ended.
-
-    An interval must take more than 15% of the time from `start` to `end`, and more than two seconds. The result is
-    empty if the chosen intervals together take at most `_MIN_IDLE_SHARE`, because the work then has enough space.
-    """
-    busy: list[tuple[datetime, datetime]] = [(start, start)]
+def _idle_intervals(timeline: Timeline, start: datetime, end: datetime) -> list[_Interval]:
+    """Return the intervals in which no step ran and nothing began or ended, in time order."""
+    busy = [_instant(start), _instant(end)]
     for bar in timeline.bars:
         busy += _busy_intervals(bar, bar.ended_at or end)
     for span in (*timeline.attempts, *timeline.pauses):
-        busy += [(span.started_at, span.started_at), (span.ended_at or end, span.ended_at or end)]
-    busy.append((end, end))
-    total, gaps, busy_until = end - start, [], start
-    for started, ended in sorted(interval for interval in busy if interval[0] <= end):
-        if started > busy_until:
-            gaps.append((busy_until, started))
-        busy_until = max(busy_until, ended)
-    long_gaps = [gap for gap in gaps if gap[1] - gap[0] > total * 0.15 and gap[1] - gap[0] > timedelta(seconds=2)]
-    # The inner sort puts the longest first, and the outer one restores the time order.
-    chosen = sorted(sorted(long_gaps, key=lambda gap: gap[0] - gap[1])[:_MAX_FOLDS])
-    idle = sum(((ended - started) for started, ended in chosen), timedelta(0))
-    return chosen if idle > total * _MIN_IDLE_SHARE else []
+        busy += [_instant(span.started_at), _instant(span.ended_at or end)]
+    idle = []
+    busy_until = start
+    for interval in sorted(interval for interval in busy if interval.start <= end):
+        if interval.start > busy_until:
+            idle.append(_Interval(busy_until, interval.start))
+        busy_until = max(busy_until, interval.end)
+    return idle
+
+
+def foldable_intervals(timeline: Timeline, start: datetime, end: datetime) -> list[_Interval]:
+    """Return the longest idle intervals from `start` to `end`, in time order.
+
+    The result is empty if they together take at most `_MIN_IDLE_SHARE`, because the work then has enough space.
+    """
+    total = end - start
+    min_length = max(total * _MIN_FOLD_SHARE, _MIN_FOLD_LENGTH)
+    candidates = [interval for interval in _idle_intervals(timeline, start, end) if interval.length > min_length]
+    longest = sorted(candidates, key=lambda interval: interval.length, reverse=True)[:_MAX_FOLDS]
+    return sorted(longest) if _total_length(longest) > total * _MIN_IDLE_SHARE else []
 
 
 def waterfall(
@@ -213,11 +240,11 @@ def waterfall(
     if hidden or (timeline.skipped and shown):
         first = shown[0]
         start = min(first.bars[0].started_at if isinstance(first, Group) else first.started_at, until)
-    idle_intervals = foldable_intervals(timeline, start, until)
+    foldable = foldable_intervals(timeline, start, until)
     if folded is None:
-        unfolded_time = until - start - sum((ended - started for started, ended in idle_intervals), timedelta(0))
+        unfolded_time = until - start - _total_length(foldable)
         folded = unfolded_time >= min(_MIN_UNFOLDED, (until - start) * _MIN_UNFOLDED_SHARE)
-    applied_folds = idle_intervals if folded else []
+    applied_folds = foldable if folded else []
     scale = Scale(start, until, applied_folds)
 
     def bands(spans: Sequence[Span], style: str, label: Callable[[Span], str]) -> list[Piece]:
@@ -233,14 +260,16 @@ def waterfall(
         pauses=bands(timeline.pauses[-_MAX_PAUSES:], "pause", pause_label),
         folds=[scale.piece(started, ended, "fold", rough(ended - started)) for started, ended in applied_folds],
         ticks=_ticks(scale, created_at, start, until, applied_folds),
-        can_fold=bool(idle_intervals),
+        can_fold=bool(foldable),
         total=len(bars),
         hidden=hidden,
     )
 
 
 def _style(bar: Bar) -> str:
-    return "wait" if bar.is_request else bar.kind if bar.kind in ("sleep", "child") else "work"
+    if bar.is_request:
+        return "wait"
+    return bar.kind if bar.kind in ("sleep", "child") else "work"
 
 
 def _row(bar: Bar, scale: Scale) -> Row:
@@ -265,7 +294,10 @@ def _limited_pieces(bar: Bar, scale: Scale) -> list[Piece]:
     # There is no try to draw yet: the step still waits for its limit, or has failed since that wait.
     if began_at is None or any(failed.at > began_at for failed in bar.failures[-1:]):
         return [scale.piece(bar.started_at, bar.ended_at, "delay")]
-    return [scale.piece(bar.started_at, began_at, "delay"), scale.piece(began_at, bar.ended_at, "work", "", bar.state)]
+    return [
+        scale.piece(bar.started_at, began_at, "delay"),
+        scale.piece(began_at, bar.ended_at, "work", state=bar.state),
+    ]
 
 
 def _child_pieces(bar: Bar, began_at: datetime | None, scale: Scale) -> list[Piece]:
@@ -281,14 +313,16 @@ def _child_pieces(bar: Bar, began_at: datetime | None, scale: Scale) -> list[Pie
 
 def _group_row(group: Group, scale: Scale, until: datetime) -> Row:
     """Return a group's row: the intervals that its members cover, with a tick where one failed."""
-    style, intervals = _style(group.bars[0]), _merged_intervals(group.bars, scale.gap, until)
+    style = _style(group.bars[0])
     is_all_queued = style == "child" and all(bar.run and bar.run.started_at is None for bar in group.bars)
-    style = "delay" if is_all_queued else style
+    if is_all_queued:
+        style = "delay"
+    intervals = _merged_intervals(group.bars, scale.gap, until)
     pieces = _limit_line(group.bars, scale, until)
     pieces += [scale.piece(started, ended, style, state="completed") for started, ended in intervals]
     failure_ticks = {scale.at(bar.ended_at) for bar in group.bars if bar.state == "failed" and bar.ended_at is not None}
     members = [_row(bar, scale) for bar in group.shown]
-    busy_time = sum((ended - started for started, ended in intervals), timedelta(0))
+    busy_time = _total_length(intervals)
     return Row(group.bars[0], pieces, sorted(failure_ticks)[:_MAX_FAILURE_TICKS], group, members, busy_time)
 
 
@@ -301,16 +335,16 @@ def _limit_line(bars: Sequence[Bar], scale: Scale, until: datetime) -> list[Piec
     return [scale.piece(limited[0].started_at, waited_until, "delay")]
 
 
-def _merged_intervals(bars: Sequence[Bar], gap: timedelta, until: datetime) -> list[tuple[datetime, datetime]]:
+def _merged_intervals(bars: Sequence[Bar], gap: timedelta, until: datetime) -> list[_Interval]:
     """Return the intervals in which the bars worked, merged across gaps that are too small to see."""
-    merged: list[tuple[datetime, datetime]] = []
+    merged: list[_Interval] = []
     worked = [(started, bar.ended_at or until) for bar in bars if (started := bar.work_started_at) is not None]
     for started, ended in sorted(worked):
-        if merged and started - merged[-1][1] <= gap:
-            if ended > merged[-1][1]:
-                merged[-1] = merged[-1][0], ended
+        if merged and started - merged[-1].end <= gap:
+            if ended > merged[-1].end:
+                merged[-1] = _Interval(merged[-1].start, ended)
         else:
-            merged.append((started, ended))
+            merged.append(_Interval(started, ended))
     return merged
 
 
@@ -321,19 +355,21 @@ def _offset_label(offset: timedelta, displayed_range: timedelta) -> str:
         return "0"
     if seconds < 1 or displayed_range >= timedelta(seconds=10) or seconds >= 600:
         return duration(offset)
-    digits = (
-        1 if displayed_range >= timedelta(seconds=2) else 2 if displayed_range >= timedelta(milliseconds=200) else 3
-    )
-    return f"{seconds:.{digits}f} s"
+    if displayed_range >= timedelta(seconds=2):
+        return f"{seconds:.1f} s"
+    if displayed_range >= timedelta(milliseconds=200):
+        return f"{seconds:.2f} s"
+    return f"{seconds:.3f} s"
 
 
 def _ticks(
     scale: Scale, created_at: datetime, start: datetime, end: datetime, folds: Sequence[tuple[datetime, datetime]]
 ) -> list[Tick]:
     """Return the axis marks, in time since the run was accepted: evenly spaced, or at the edges of the folds."""
-    inner_moments = [moment for fold in folds for moment in fold] or [
-        start + (end - start) * quarter / 4 for quarter in (1, 2, 3)
-    ]
+    if folds:
+        inner_moments = [moment for fold in folds for moment in fold]
+    else:
+        inner_moments = [start + (end - start) * quarter / 4 for quarter in (1, 2, 3)]
     ticks: list[Tick] = []
     for moment in sorted({start, end, *inner_moments}):
         left, is_last = scale.at(moment), moment == end
@@ -344,6 +380,9 @@ def _ticks(
                 continue
             if len(ticks) > 1:
                 ticks.pop()
-        align = "end" if is_last else "middle" if ticks else "start"
+        if is_last:
+            align = "end"
+        else:
+            align = "middle" if ticks else "start"
         ticks.append(Tick(left, _offset_label(moment - created_at, end - start), align))
     return ticks
