@@ -2,7 +2,8 @@
 
 The question and payloads come from the request's row, and the votes from the audit log. Audit records outlive their
 run, so a deleted request is still exported, with its votes only. Secrets are redacted. `Decision` here is the model in
-`protocol/audit.py`, and not the result of `decide`.
+`protocol/audit.py`, and not the result of `decide`. A request's *digest* is a hash of what was asked, and its
+*revision* rises with each edit of its payload.
 """
 
 from __future__ import annotations
@@ -93,7 +94,8 @@ def _read_decision_batch(refs: Sequence[_RequestRef], reader: Reader) -> list[De
 def _read_decision(reader: Reader, ref: _RequestRef) -> Decision:
     """Return the exported form of one request, with its votes from the audit log."""
     # A request's id is "<run id>-<number>".
-    at, run_id = to_datetime(ref.at), ref.request_id.rpartition("-")[0]
+    run_id, _, _ = ref.request_id.rpartition("-")
+    at = to_datetime(ref.at)
     # The arguments are: below this number, of this run, by anyone, about this request, and the limit. The newest record
     # comes first.
     rows = reader.rows_for_display("audit_of_run", (ALL_ROWS, run_id, None, ref.request_id, ALL_ROWS))
@@ -137,16 +139,18 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
         for value in (original, request.payload, request.answer)
     )
     question = redact_text(request.prompt, fully=True)
-    votes = [_vote_of_record(record, request.revision) for record in records] or list(
-        map(_vote_without_record, request.responses)
-    )
+    if records:
+        votes = [_vote_of_record(record, request.revision) for record in records]
+    else:
+        votes = [_vote_without_record(response) for response in request.responses]
     # The workflow's code never read the answer, so no vote had an effect.
     if parse_notice(request.message).is_unused:
         votes = [vote.model_copy(update={"counted": False}) for vote in votes]
     digest = request.digest
     if (question, redacted_original, redacted_payload) != (request.prompt, original, request.payload):
         # Something was redacted. Mask the digests too, because they would confirm a guess of the secret.
-        digest, votes = MASK, [vote.model_copy(update={"digest": MASK}) for vote in votes]
+        digest = MASK
+        votes = [vote.model_copy(update={"digest": MASK}) for vote in votes]
     is_decided = request.kind == "approval" and request.status != "open"
     is_approved = request.status == "approved" or (request.status == "expired" and request.auto_approve_on_timeout)
     return Decision(
@@ -195,4 +199,6 @@ def _vote_without_record(response: Response) -> DecisionVote:
 
 
 def _vote_label(approved: bool | None) -> Any:
-    return "answered" if approved is None else "approved" if approved else "rejected"
+    if approved is None:
+        return "answered"
+    return "approved" if approved else "rejected"

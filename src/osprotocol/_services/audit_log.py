@@ -83,13 +83,16 @@ class AuditLog:
                 # A request's id is "<run id>-<number>".
                 request_run, _, number = request.rpartition("-")
                 request_run = _full_run_id(reader, request_run)
-                request_id, run_id = f"{request_run}-{number}", run_id or request_run
+                request_id = f"{request_run}-{number}"
+                run_id = run_id or request_run
             if run_id is None and workflows is None:
                 return reader.rows_for_display("audit_page", (before_number, by, limit))
             if run_id is None:
                 return _rows_of_workflows(reader, workflows or (), before_number, by, limit)
-            if workflows is not None and ((state := reader.find(run_id)) is None or state.workflow not in workflows):
-                return []
+            if workflows is not None:
+                state = reader.find(run_id)
+                if state is None or state.workflow not in workflows:
+                    return []
             return reader.rows_for_display("audit_of_run", (before_number, run_id, by, request_id, limit))
 
         # The filter by workflow may have to skip many records, so it is not a small read.

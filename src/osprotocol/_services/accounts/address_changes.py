@@ -41,7 +41,8 @@ def adopt_provider_address(
         for query in ("user_with_address", "find_user")
         for owner_key, *_ in transaction.rows(query, new_address)
     }
-    if owner_keys - {key} or not is_verified:
+    is_another_users = bool(owner_keys - {key})
+    if is_another_users or not is_verified:
         reason = "is another user's" if is_verified else "is not verified"
         _log.warning("user %s keeps the address %s, because %r %s", user.name, user.account, new_address, reason)
         return {"accountClaimed": new_address} if _add_other_address(transaction, user, new_address) else {}
@@ -64,19 +65,22 @@ def retire_address(transaction: Transaction, user: UserInfo, new_address: str, *
         _add_other_address(transaction, user, user.account)
         transaction.execute("put_setting", FORMER_ADDRESS_PREFIX + name_key(user.account), owner)
         # An account's address may be a plain name, which cannot receive mail.
-        if (
-            "@" in new_address
-            and "@" in user.account
-            and (notification_addresses := addresses_of(transaction.rows, owner))
-        ):
-            redirected = [
-                entry | {"to": new_address} if identity(entry["to"]) == user.account else entry
-                for entry in notification_addresses
-            ]
-            transaction.execute("put_reach", owner, encode(redirected))
-    for address in () if keeps_rights else other_addresses(transaction.rows, user):
-        # Set the value to "", but only if the former address still maps to this user.
-        transaction.execute("move_setting", FORMER_ADDRESS_PREFIX + address, owner, "")
+        if "@" in new_address and "@" in user.account:
+            _redirect_notifications(transaction, owner, user.account, new_address)
+    if not keeps_rights:
+        for address in other_addresses(transaction.rows, user):
+            # Set the value to "", but only if the former address still maps to this user.
+            transaction.execute("move_setting", FORMER_ADDRESS_PREFIX + address, owner, "")
+
+
+def _redirect_notifications(transaction: Transaction, owner: str, old_address: str, new_address: str) -> None:
+    """Replace an address among those at which a user is notified."""
+    entries = addresses_of(transaction.rows, owner)
+    if entries:
+        redirected = [
+            entry | {"to": new_address} if identity(entry["to"]) == old_address else entry for entry in entries
+        ]
+        transaction.execute("put_reach", owner, encode(redirected))
 
 
 def _add_other_address(transaction: Transaction, user: UserInfo, address: str) -> bool:

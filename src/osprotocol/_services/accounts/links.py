@@ -101,7 +101,9 @@ class Links:
         hashed, by = hash_of(secret), by or self._process_user
 
         def add(transaction: Transaction) -> None:
-            key, run_id, detail = require_enabled(transaction, user), None, {"user": user}
+            key = require_enabled(transaction, user)
+            run_id = None
+            detail = {"user": user}
             if request_id is not None:
                 # A request's id is "<run id>-<number>".
                 run_id = request_id.rpartition("-")[0]

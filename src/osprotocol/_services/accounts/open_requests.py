@@ -64,7 +64,8 @@ class OpenRequests:
             return Obstacles()
 
         def read(reader: Reader) -> Obstacles:
-            roster = Roster(reader.query, now := self._database.clock.now(), strict=strict)
+            now = self._database.clock.now()
+            roster = Roster(reader.query, now, strict=strict)
             # Prefetch the queries that the roster will make, in one round trip.
             approver_queries = (query for name in request.approvers for query in eligibility_queries(name, now))
             reader.fetch([("request_by_id", (request.id,)), ("any_user", ('%"approver"%',)), *approver_queries])
@@ -112,7 +113,8 @@ class OpenRequests:
         """Call `results_of(roster, request, workflow)` for each open approval and input, and join the results."""
 
         def read(reader: Reader) -> list[T]:
-            roster, results = Roster(reader.query, self._database.clock.now()), list[T]()
+            roster = Roster(reader.query, self._database.clock.now())
+            results: list[T] = []
             for *columns, workflow in reader.query("open_for_people"):
                 with suppress(CorruptDatabaseError):  # A damaged request must not hide the others.
                     results += results_of(roster, RequestState._make(columns), workflow)
@@ -126,7 +128,7 @@ def _waits_for(roster: Roster, request: RequestState, workflow: str, person: str
     slot = roster.voter_slot_waiting_for(request, person)
     if slot is None:
         return False
-    # "[]" means that anyone may answer. A group's slot counts as named only if it was another member's, and was passed
-    # on to this person.
-    is_named = request.approvers != "[]" and (slot.group is None or roster.user(slot.name) != roster.user(person))
+    names_approvers = request.approvers != "[]"  # otherwise anyone may answer
+    # A group's slot counts as named only if it was another member's, and was passed on to this person.
+    is_named = names_approvers and (slot.group is None or roster.user(slot.name) != roster.user(person))
     return is_named or roster.shortage(request, workflow) is not None

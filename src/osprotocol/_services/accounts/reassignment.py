@@ -1,7 +1,8 @@
 """`Reassigner`: lets another person answer the open requests that wait for someone, for ``osp reassign``.
 
 An admin uses it when an approver has left or cannot answer. This module selects the requests and checks the two people.
-The change itself is the `Reassign` command, which `decide` accepts or rejects for each request.
+The change itself is the `Reassign` command, which `decide` accepts or rejects for each request. A `Roster`
+(`_store/quorum.py`) knows the current users, and who of them can answer a request.
 """
 
 from __future__ import annotations
@@ -65,7 +66,8 @@ class Reassigner:
             request_ids = [(await self._database.read_small(lambda reader: find_request(reader, request_id))).id]
 
         def reassign_all(transaction: Transaction) -> list[Reassignment]:
-            roster, results = Roster(transaction.rows, transaction.now), list[Reassignment]()
+            roster = Roster(transaction.rows, transaction.now)
+            results: list[Reassignment] = []
             _check_people(roster, old, to, has_requests=bool(request_ids))
             for selected_id in request_ids:
                 for request in map(RequestState._make, transaction.rows("request_by_id", selected_id)):

@@ -123,7 +123,8 @@ def _find_or_connect(transaction: Transaction, account: Account, via: str) -> in
         return int(key)
     if account.address is None:
         problem = "the provider does not confirm that the e-mail address of this account is verified"
-        problem += "" if account.gap is None else f"; {account.gap.problem}"
+        if account.gap is not None:
+            problem += f"; {account.gap.problem}"
         raise NotPermittedError("this account", "sign in", problem)
     address_identity = identity(account.address)
     if rows := transaction.rows("user_with_address", address_identity):
@@ -147,8 +148,10 @@ def _find_or_connect(transaction: Transaction, account: Account, via: str) -> in
 
 def _add_user(transaction: Transaction, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
     """Add the user for an account's first sign-in, or raise one of the errors that `SsoAccounts.sign_in` lists."""
-    name, granted = account.address or "", tuple(role for role in ROLES if roles.get(role))
-    user_identity, groups = check_user_name(name), _groups_of(account)
+    name = account.address or ""
+    granted = tuple(role for role in ROLES if roles.get(role))
+    user_identity = check_user_name(name)
+    groups = _groups_of(account)
     if not roles:
         advice = f"an admin can add this person with 'osp user add NAME --account {system.quote(name)}'"
         raise NotPermittedError(name, "sign in", advice)
@@ -172,13 +175,16 @@ def _update_user(transaction: Transaction, key: int, account: Account, roles: Ma
         NotPermittedError: the provider has left out the groups, on which the user's rights depend.
     """
     user = load_user(transaction, key)
+    # A role that the provider does not control stays as the user has it. If it controls none, the groups stay too.
     granted = tuple(role for role in ROLES if roles.get(role, role in user.roles))
     groups = _groups_of(account) if roles else user.groups
     # The groups are unknown. Removing rights would punish the person for the provider's fault, and keeping them could
     # outlast their removal at the provider. So reject the sign-in if a role would be lost, or if the stored groups
     # could never be checked again. Otherwise keep the stored groups.
     if roles and account.groups is None and account.gap is not None:
-        if set(user.roles) - set(granted) or (user.groups and account.gap.is_lasting):
+        would_lose_role = not set(user.roles) <= set(granted)
+        has_uncheckable_groups = bool(user.groups) and account.gap.is_lasting
+        if would_lose_role or has_uncheckable_groups:
             raise NotPermittedError(user.name, "sign in", account.gap.problem)
         groups = user.groups
     address = account.address or account.unverified_address

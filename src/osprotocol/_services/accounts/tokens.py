@@ -55,8 +55,10 @@ class Tokens:
         matches = hmac.compare_digest(stored_hash, hash_of(secret))
         if not rows or not matches or user_disabled_at is not None:
             return None
-        token, now = _token_info(columns), self._database.clock.now()
-        if token.revoked_at is not None or (token.expires_at is not None and from_datetime(token.expires_at) <= now):
+        token = _token_info(columns)
+        now = self._database.clock.now()
+        is_expired = token.expires_at is not None and from_datetime(token.expires_at) <= now
+        if token.revoked_at is not None or is_expired:
             return None
         used_at = 0 if token.used_at is None else from_datetime(token.used_at)
         if self._last_use.should_write(token.id, used_at, now):

@@ -9,7 +9,7 @@ addresses as the API shows them.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from osprotocol._foundation import limits
@@ -156,7 +156,8 @@ class Addresses:
 def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence[Address], by: str) -> None:
     """Check and store an owner's addresses, and update the state that depends on them."""
     name, owner = _resolve_owner(transaction.rows, owner)
-    channels, slack_members = read_channels(transaction.rows), set[str]()
+    channels = read_channels(transaction.rows)
+    slack_members: set[str] = set()
     for address in addresses:
         _check_address(address, channels)
         if slack.is_member_address(address.channel, address.to):
@@ -171,17 +172,27 @@ def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence
     for member in confirmed:
         stored_by_id[Destination(owner, slack.SLACK, member).id][slack.CONFIRMED] = True
     transaction.execute("put_reach", owner, encode(list(stored_by_id.values())))
-    # Delete the rate limit and failure state of the owner's removed and failing destinations. A destination's id is a
-    # JSON list that begins with its owner.
-    for destination_id, pace in outbox.pace_by_address(transaction.rows).items():
-        destination_owner, *_ = decode(destination_id)
-        if destination_owner == owner and (pace.failures or destination_id not in stored_by_id):
-            transaction.execute("delete_address", destination_id)  # A failing address is then tried again at once.
-            if destination_id not in stored_by_id:
-                problems.forget(transaction, destination_id)
+    _reset_destinations(transaction, owner, kept_ids=stored_by_id.keys())
     run_results.update_subscription(transaction)
     detail = {"owner": name, "channels": [address.channel for address in addresses]}
     transaction.audit("reach.set", acting.get(), None, detail, by=by)
+
+
+def _reset_destinations(transaction: Transaction, owner: str, kept_ids: Collection[str]) -> None:
+    """Delete the rate limit and failure state of an owner's removed and failing destinations.
+
+    A failing destination is then tried again at once. A removed one also forgets the incidents that it knew of.
+    """
+    for destination_id, pace in outbox.pace_by_address(transaction.rows).items():
+        # A destination's id is a JSON list that begins with its owner.
+        destination_owner, *_ = decode(destination_id)
+        if destination_owner != owner:
+            continue
+        is_removed = destination_id not in kept_ids
+        if is_removed or pace.failures:
+            transaction.execute("delete_address", destination_id)
+        if is_removed:
+            problems.forget(transaction, destination_id)
 
 
 def _check_address(address: Address, channels: dict[str, ChannelKind]) -> None:

@@ -119,12 +119,14 @@ class Recipients:
         # Only the members who have the role "approver".
         self._members_by_group: dict[str, list[str]] = {}
         for owner, user in self._user_by_owner.items():
-            for group in user.groups if _is_approver(user) else ():
+            if not _is_approver(user):
+                continue
+            for group in user.groups:
                 self._members_by_group.setdefault(GROUP + identity(group), []).append(owner)
-        # These three are caches. The second is keyed by a request's JSON of approvers and rules, which many requests
-        # share.
+        # The rest are caches.
         self._destinations_by_owner: dict[str, tuple[Destination, ...]] = {}
         self._owners_by_request: dict[tuple[str, str], tuple[str, ...]] = {}
+        """Keyed by a request's JSON of approvers and rules, which many requests share."""
         self._eligibility_by_owner: dict[str, Eligibility] = {}
 
     @property
@@ -268,17 +270,19 @@ class Recipients:
             can_answer = not members or any(
                 self._voter_slot(member, request, workflow) is not None for member in members
             )
-            return VoterSlot(owner, owner) if can_answer else None
-        slot, away = self._voter_slot(owner, request, workflow), self._absence_of(owner)
-        # `handed` has the request's delegations and reassignments.
-        delegations = () if slot is None else parse_rules(request.rules).handed
-        if slot is None or owner in (
-            self.owner_of(delegation.by) for delegation in delegations if not delegation.reassigned
-        ):
+            return VoterSlot(owner, group=owner) if can_answer else None
+        slot = self._voter_slot(owner, request, workflow)
+        away = self._absence_of(owner)
+        if slot is None or self._has_delegated(owner, request):
             return None
         if away is not None and self._is_covered(owner, away, request, workflow, slot):
             return from_datetime(away.until)
         return slot
+
+    def _has_delegated(self, owner: str, request: RequestState) -> bool:
+        # `handed` has the request's delegations, and its reassignments by an admin.
+        delegations = parse_rules(request.rules).handed
+        return any(self.owner_of(delegation.by) == owner for delegation in delegations if not delegation.reassigned)
 
     def _is_covered(self, owner: str, away: Away, request: RequestState, workflow: str, slot: VoterSlot) -> bool:
         """Return whether others can decide a request while its approver is away.
@@ -317,8 +321,16 @@ class Recipients:
 
 
 def _destination_of(owner: str, address: StoredAddress) -> Destination:
-    after_us, wants_problems = address["afterMs"] * US_PER_MS, address.get("problems", False)
-    return Destination(owner, address["channel"], address["to"], after_us, address["outcomes"], wants_problems)
+    after_us = address["afterMs"] * US_PER_MS
+    wants_problems = address.get("problems", False)
+    return Destination(
+        owner,
+        address["channel"],
+        address["to"],
+        after_us,
+        wants_results=address["outcomes"],
+        wants_problems=wants_problems,
+    )
 
 
 def names_in(request: OpenRequestRow) -> list[str]:

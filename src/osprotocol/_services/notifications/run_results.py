@@ -1,9 +1,9 @@
 """Turns the ends of runs, and the decisions of their requests, into notifications.
 
 An address can subscribe to the *results* of the runs that its owner started, and to *problems*, which include all
-failed runs. To find these, the module follows the journal with a cursor that all servers share (`journal_cursor.py`).
-`dispatcher.py` calls `read_batch` in each scan and then `store_batch`. `addresses.py` calls `update_subscription`
-whenever addresses change.
+failed top-level runs. To find these, the module follows the journal with a cursor that all servers share
+(`journal_cursor.py`). `dispatcher.py` calls `read_batch` in each scan and then `store_batch`. `addresses.py` calls
+`update_subscription` whenever addresses change.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import addresses_by_owner
 from osprotocol._services.journal_cursor import Batch, EventHeader, JournalCursor, end_of_journal, read_event
-from osprotocol._services.notifications.outbox import Notification
+from osprotocol._services.notifications.outbox import NO_REQUEST, RESULT_REVISION, Notification
 from osprotocol._services.notifications.recipients import Recipients
 from osprotocol._services.settings import read_setting
 from osprotocol._store.interface import Reader
@@ -79,6 +79,7 @@ def _notifications_of(reader: Reader, recipients: Recipients, header: EventHeade
     if not rows:
         return []
     [(parent, policy)] = rows
+    # A run's stored policy also names the people who started it.
     owners = dict.fromkeys(map(recipients.owner_of, parse_policy(policy).starters))
     subscribed = [
         destination
@@ -92,16 +93,15 @@ def _notifications_of(reader: Reader, recipients: Recipients, header: EventHeade
         return []
     event = read_event(reader, header) if header.type in _CAUSED_BY_PEOPLE else None
     data = decode_or(event.value, dict, {}) if event else {}
-    request_key = 0
+    request_key = NO_REQUEST
     if header.type == "request.closed":
         request = next(map(RequestState._make, reader.rows("request_by_id", (data.get("requestId"),))), None)
         if request is None or request.kind not in ("approval", "input") or data.get("outcome") not in _DECIDED:
             return []
         request_key = request.key
     actor = recipients.owner_of(data.get("by") or "")
-    # Revision 0 marks a result, and request key 0 means that it is the run's own.
     return [
-        Notification(header.run, request_key, destination.id, 0, now)
+        Notification(header.run, request_key, destination.id, RESULT_REVISION, due_at=now)
         for destination in dict.fromkeys(subscribed)
         if destination.owner != actor
     ]

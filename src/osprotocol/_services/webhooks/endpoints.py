@@ -126,7 +126,8 @@ class WebhookEndpoints:
                 transaction.execute("add_webhook", *webhook)
             else:
                 if before is not None and patterns != existing.events:
-                    # The new patterns must not select past events that the old ones skipped.
+                    # The new patterns must not select past events that the old ones skipped. The statement changes
+                    # nothing if a dispatcher has moved the cursor since `before` was read.
                     transaction.execute("move_webhook", name, before.cursor, skipped_to)
                 transaction.execute("change_webhook", name, url, patterns, int(is_private))
             detail = {"webhook": name, "host": urlsplit(url).hostname, "events": decode(patterns)}

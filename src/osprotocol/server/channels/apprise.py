@@ -128,13 +128,12 @@ def _title_and_body(message: NotificationMessage, service: NotifyBase) -> tuple[
     subject = message.subject
     # A limit of 0 means that the service has no titles, and Apprise merges the title into the body. Escaping makes a
     # text longer, so the limit is checked on the escaped subject.
-    if (limit := service.title_maxlen) > 0:
-        subject = truncate(
-            subject,
-            longest_fitting(
-                len(subject), lambda characters: _utf16_length(escape_title(truncate(subject, characters))) <= limit
-            ),
-        )
+    if service.title_maxlen > 0:
+
+        def fits_title(characters: int) -> bool:
+            return bool(_utf16_length(escape_title(truncate(message.subject, characters))) <= service.title_maxlen)
+
+        subject = truncate(subject, longest_fitting(len(subject), fits_title))
     title = escape_title(subject)
     if service.overflow_mode == OverflowMode.SPLIT:  # the URL asks for several messages
         return title, message.escaped(escape_body).text
@@ -149,9 +148,8 @@ def _title_and_body(message: NotificationMessage, service: NotifyBase) -> tuple[
 
     # The line begins with the subject, so a title in the body would only repeat it.
     title = "" if _has_title_in_body(service) else title
-    return title, single_line(
-        longest_fitting(len(message.subject), lambda characters: _fits(service, title, single_line(characters)))
-    )
+    characters = longest_fitting(len(message.subject), lambda length: _fits(service, title, single_line(length)))
+    return title, single_line(characters)
 
 
 def _escape_functions(service: NotifyBase) -> tuple[Callable[[str], str], Callable[[str], str]]:
@@ -173,7 +171,8 @@ def _escape_functions(service: NotifyBase) -> tuple[Callable[[str], str], Callab
         return escape, escape
     # When Apprise converts to another format, it escapes the body itself. It escapes the title only if the title is
     # merged into the body.
-    return escape if service.title_maxlen else break_markup, break_markup
+    escape_title = escape if service.title_maxlen else break_markup
+    return escape_title, break_markup
 
 
 def _fits(service: NotifyBase, title: str, body: str) -> bool:
@@ -182,12 +181,17 @@ def _fits(service: NotifyBase, title: str, body: str) -> bool:
     from apprise.conversion import convert_between
 
     convert = partial(convert_between, NotifyFormat.TEXT, service.resolve_format(NotifyFormat.TEXT))
-    length, line_count = _utf16_length(convert(body.rstrip())), body.rstrip().count("\n") + 1
+    length = _utf16_length(convert(body.rstrip()))
+    line_count = body.rstrip().count("\n") + 1
     if title and _has_title_in_body(service):
-        length, line_count = length + _utf16_length(convert(title)) + _TITLE_SEPARATOR_CHARACTERS, line_count + 1
+        length += _utf16_length(convert(title)) + _TITLE_SEPARATOR_CHARACTERS
+        line_count += 1
     # A limit of 0 means no limit. `overflow_buffer` is room in the body that the plugin reserves for its own text.
     has_too_many_lines = 0 < service.body_max_line_count < line_count
-    return not has_too_many_lines and not 0 < service.body_maxlen < length + service.overflow_buffer
+    if has_too_many_lines:
+        return False
+    is_too_long = 0 < service.body_maxlen < length + service.overflow_buffer
+    return not is_too_long
 
 
 def _has_title_in_body(service: NotifyBase) -> bool:

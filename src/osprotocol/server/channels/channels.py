@@ -73,12 +73,10 @@ class Channels:
             if isinstance(channel_settings, SlackSettings):
                 slack = self._senders[channel_settings.name] = SlackClient(channel_settings, services.clock.now, proxy)
                 self.message_sync = MessageSync(slack, services, self._create_link)
+            elif channel_settings.kind == "mail":
+                self._senders[channel_settings.name] = MailSender(channel_settings)
             else:
-                self._senders[channel_settings.name] = (
-                    MailSender(channel_settings)
-                    if channel_settings.kind == "mail"
-                    else AppriseSender(channel_settings, proxy)
-                )
+                self._senders[channel_settings.name] = AppriseSender(channel_settings, proxy)
         self.names = (*self.kinds, PUSH) if has_extra("push") else tuple(self.kinds)
 
     async def notify(self, digest: Digest) -> str | None:
@@ -116,21 +114,23 @@ class Channels:
         """
         from osprotocol.server.outbound.push import push
 
-        device = next(
-            (candidate for candidate in await self._services.devices.of_user(owner) if candidate.id == device_id), None
-        )
+        devices = await self._services.devices.of_user(owner)
+        device = next((candidate for candidate in devices if candidate.id == device_id), None)
         if device is None:
             return None
-        secret, now = await self._services.settings.get(SECRET_SETTING) or "", self._services.clock.now()
+        secret = await self._services.settings.get(SECRET_SETTING) or ""
+        now = self._services.clock.now()
         result = await push(
             device, message.subject, message.link, secret=secret, address=self.address, now=now, proxy=self._proxy
         )
         if result.is_gone:
             await self._services.devices.remove(owner, device_id)
         self._count_try(PUSH, result.problem is None)
-        if result.problem is not None and result.wait_us and not result.is_gone:
+        if result.is_gone:
+            return None
+        if result.problem is not None and result.wait_us:
             raise RetryLaterError(result.problem, result.wait_us)
-        return None if result.is_gone else result.problem
+        return result.problem
 
     async def _create_link(self, person: str | None, request_id: str) -> str:
         """Create an answer link to a request for `person`. If `person` is None, return a plain link."""

@@ -37,6 +37,8 @@ _RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
 """Matches a single address, without a display name or an encoded word (``=?utf-8?...?=``, RFC 2047)."""
 _MAX_REPLY_CHARACTERS: Final = 200
 _TLS_PORT: Final = 465
+_SUBMISSION_PORT: Final = 587
+_RELAY_PORT: Final = 25
 _SMTP_AUTH_CONTINUE: Final = 334
 """The SMTP reply code with which the server asks for the next part of the credentials."""
 _SMTP_AUTH_SUCCEEDED: Final = 235
@@ -74,12 +76,8 @@ class MailSender:
         # Whether the URL demands TLS, even on this machine.
         self._requires_tls = url_parts.scheme.lower() == "smtps" or port == _TLS_PORT
         self._user, self._password = unquote(url_parts.username or ""), unquote_to_bytes(url_parts.password or "")
-        # The standard ports: 587 for submission with a sign-in, 25 for a relay without one.
-        self._port = port or (_TLS_PORT if self._requires_tls else 587 if self._user else 25)
-        # `parse_qsl` would turn the plus sign of an address such as runs+test@example.org into a space.
-        query = {
-            name: value for name, _, value in (pair.partition("=") for pair in url_parts.query.split("&")) if value
-        }
+        self._port = port or _default_port(requires_tls=self._requires_tls, signs_in=bool(self._user))
+        query = _split_query(url_parts.query)
         # `_from_header` is the From header, which may have a display name. `_from_address` is the bare address in it.
         self._from_header = _decode_sender(query["from"]) if "from" in query else self._user
         self._from_address = parseaddr(self._from_header)[1]
@@ -107,7 +105,8 @@ class MailSender:
             return f"the mail server rejects the user name or password ({error.smtp_code})"
         except smtplib.SMTPRecipientsRefused as error:
             # `error.recipients` maps the only recipient to the code and the text of the server's reply.
-            return f"the mail server rejects the address ({self._format_reply(*next(iter(error.recipients.values())))})"
+            code, text = next(iter(error.recipients.values()))
+            return f"the mail server rejects the address ({self._format_reply(code, text)})"
         except smtplib.SMTPResponseException as error:
             return f"the mail server answered {self._format_reply(error.smtp_code, error.smtp_error)}"
         except _UnsupportedError as error:
@@ -185,7 +184,8 @@ class MailSender:
         Credentials are UTF-8 (RFC 4616), but `smtplib` can send only ASCII. For other credentials, the AUTH exchange is
         done here by hand.
         """
-        user, offered_mechanisms = self._user.encode(), server.esmtp_features.get("auth", "").upper().split()
+        user = self._user.encode()
+        offered_mechanisms = server.esmtp_features.get("auth", "").upper().split()
         if (user + self._password).isascii() and {"PLAIN", "LOGIN", "CRAM-MD5"} & set(offered_mechanisms):
             server.login(self._user, self._password.decode())
             return
@@ -226,6 +226,21 @@ class MailSender:
         mail.set_content(message.text)
         mail.add_alternative(message.html, subtype="html")
         return mail
+
+
+def _default_port(*, requires_tls: bool, signs_in: bool) -> int:
+    if requires_tls:
+        return _TLS_PORT
+    return _SUBMISSION_PORT if signs_in else _RELAY_PORT
+
+
+def _split_query(query: str) -> dict[str, str]:
+    """Return the non-empty parameters of a query string, without decoding them.
+
+    `parse_qsl` would turn the plus sign of an address such as runs+test@example.org into a space.
+    """
+    pairs = (pair.partition("=") for pair in query.split("&"))
+    return {name: value for name, _, value in pairs if value}
 
 
 def _decode_sender(value: str) -> str:

@@ -252,8 +252,9 @@ async def error_page(request: Request, error: OSProtocolError) -> HTMLResponse:
 
 def plain_error_page(request: Request, title: str, text: str, status: int = 503) -> HTMLResponse:
     """Render an error page without reading the database, and therefore without the navigation."""
+    theme = request.cookies.get(THEME_COOKIE)
     # A link is a URL and a label. The empty URL reloads the page, which can repeat only a GET.
-    theme, retry_links = request.cookies.get(THEME_COOKIE), [("", "Try again")] if request.method == "GET" else []
+    retry_links = [("", "Try again")] if request.method == "GET" else []
     html = environment.get_template("error.html").render(
         dict.fromkeys(("principal", "fragment", "notice", "inbox_count")),
         theme=theme if theme in _THEMES else None,

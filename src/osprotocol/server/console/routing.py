@@ -62,7 +62,9 @@ def linker(request: Request) -> Callable[..., str]:
 
     def link(**changes: object) -> str:
         current = request.query_params.multi_items()
-        dropped_names = {*_COMMON_PARAMETERS, *changes} | (set() if "sheet" in changes else {"cursor"})
+        dropped_names = {*_COMMON_PARAMETERS, *changes}
+        if "sheet" not in changes:
+            dropped_names.add("cursor")
         retained = [(name, value) for name, value in current if value and name not in dropped_names]
         return f"?{urlencode([*retained, *((name, value) for name, value in changes.items() if value)])}"
 

@@ -96,6 +96,9 @@ def filter_from_query(query: QueryParams, now: datetime) -> Filter:
     selects_only_unsuccessful = run_filter.failure is not None or (
         bool(run_filter.status) and _UNSUCCESSFUL.issuperset(run_filter.status)
     )
+    is_search = run_filter.text or run_filter.arguments
+    includes_children = text_by_name["children"] or text_by_name["retrying"] or is_search or run_filter.parent_id
+    hides_continued = selects_only_unsuccessful and not text_by_name["continued"]
     # For `children` and `continued`, False excludes such runs and None includes them. `_bounded` limits a search of
     # arguments to the last 24 hours, unless the query has a time of its own.
     return replace(
@@ -104,15 +107,9 @@ def filter_from_query(query: QueryParams, now: datetime) -> Filter:
         started_before=_parse_instant("startedBefore", text_by_name),
         ended_after=_parse_instant("endedAfter", text_by_name) or _period_start("ended", text_by_name, now),
         ended_before=_parse_instant("endedBefore", text_by_name),
-        children=None
-        if text_by_name["children"]
-        or text_by_name["retrying"]
-        or run_filter.text
-        or run_filter.arguments
-        or run_filter.parent_id
-        else False,
+        children=None if includes_children else False,
         retrying=bool(text_by_name["retrying"]),
-        continued=False if selects_only_unsuccessful and not text_by_name["continued"] else None,
+        continued=False if hides_continued else None,
     )._bounded(now)
 
 
@@ -148,13 +145,15 @@ def without(query: QueryParams) -> Callable[[str, str], str]:
     The value is needed because ``status`` and ``label`` may occur several times.
     """
 
-    def address(name: str, value: str) -> str:
+    def query_without(removed_name: str, removed_value: str) -> str:
         other_filters = [
-            pair for pair in query.multi_items() if pair != (name, value) and pair[0] in FILTER_PARAMETERS and pair[1]
+            (name, value)
+            for name, value in query.multi_items()
+            if value and name in FILTER_PARAMETERS and (name, value) != (removed_name, removed_value)
         ]
         return f"?{urlencode(other_filters)}"
 
-    return address
+    return query_without
 
 
 def format_instant(moment: datetime) -> str:
@@ -164,11 +163,14 @@ def format_instant(moment: datetime) -> str:
 
 def _period_start(name: str, text_by_name: dict[str, str], now: datetime) -> datetime | None:
     """Return the start of the period that a parameter names; None if it is empty. ``since=ever`` starts in 1970."""
-    if (name, text_by_name[name]) == ("since", "ever"):
+    period_key = text_by_name[name]
+    if not period_key:
+        return None
+    if name == "since" and period_key == "ever":
         return to_datetime(0)
-    if text_by_name[name] and text_by_name[name] not in PERIODS:
+    if period_key not in PERIODS:
         raise InvalidOptionError(name, f"must be one of {', '.join(PERIODS)}")
-    return now - PERIODS[text_by_name[name]].length if text_by_name[name] else None
+    return now - PERIODS[period_key].length
 
 
 def _search_text(text: str) -> str | None:

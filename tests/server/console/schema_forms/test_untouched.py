@@ -134,7 +134,7 @@ def test_a_time_keeps_its_zone_on_another_date() -> None:
     berlin = ZoneInfo("Europe/Berlin")
     text = dump_untyped({"at": dt.datetime(2030, 7, 1, 9, tzinfo=berlin)}, "payload", "editable")
     editable, payload = Editable(Meeting, text), decode(text)
-    start = {"known": payload, "zones": zones_in(payload, notes_in(text))}
+    start = {"initial": payload, "zones": zones_in(payload, notes_in(text))}
     entries = sent_back(Form(editable.schema, **start)) | {"v/at": ["2030-12-01T09:00"]}
     got = editable.load(with_notes_of(text, encode(parse_form(Form(editable.schema, entries, **start)).value))).at
     assert (got, got.tzinfo) == (dt.datetime(2030, 12, 1, 9, tzinfo=berlin), berlin)

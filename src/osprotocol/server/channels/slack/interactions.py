@@ -102,7 +102,7 @@ def parse_click(payload: dict[str, Any]) -> Click | None:
             request_id, seen, channel = decode(metadata)
             # Slack keys the inputs by block ID and then by action ID. An empty input is None.
             reason = (values["reason"]["reason"]["value"] or "").strip() or None
-            return Click(member, channel, RequestVersion(request_id, seen), False, reason)
+            return Click(member, channel, RequestVersion(request_id, seen), approved=False, reason=reason)
         case _:
             return None
 

@@ -3,7 +3,8 @@
 That way everyone who reads a message sees the votes so far, and its buttons disappear once the request is closed. A
 posted message is *tracked*: `_services/notifications/chat_messages.py` stores its location with a *state text*, which
 begins with the request's status and changes whenever the message must change. `Channels.notify` calls `post`, and the
-loop of `BackgroundService` calls `work`, which compares the state texts with the requests.
+loop of `BackgroundService` calls `work`, which compares the state texts with the requests. A *digest* is what is due
+at one address (`_services/notifications/outbox.py`).
 """
 
 from __future__ import annotations
@@ -147,6 +148,8 @@ class MessageSync(BackgroundService):
         user = None if person is None else await self._services.users.find(person)
         if user is not None and not user.sees(request.workflow):
             return _OUT_OF_SCOPE, GONE
+        # `post` has checked the account to which it sent the message. Its address is not stored, so a later edit only
+        # checks that the person still has some confirmed account.
         gets_answer_link = (
             person is not None and request.status == "open" and await self._services.slack_accounts.confirmed(person)
         )
@@ -155,6 +158,5 @@ class MessageSync(BackgroundService):
         except UsageError:  # an admin disabled the person
             link = await self._create_link(None, request_id)
         now = self._database.clock.now()
-        return request_message(request, stored_request, at=now, link=link, is_reminder=is_reminder), state_of(
-            stored_request
-        )
+        message = request_message(request, stored_request, at=now, link=link, is_reminder=is_reminder)
+        return message, state_of(stored_request)

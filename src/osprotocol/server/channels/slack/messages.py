@@ -95,7 +95,8 @@ def request_message(
         link: the URL of the request's page.
         is_reminder: whether the recipient was notified of the request before.
     """
-    prompt, subject = _section(str(prompt_of(state))), subject_of(state, at)
+    prompt = _section(str(prompt_of(state)))
+    subject = subject_of(state, at)
     if request.status != "open":
         closed_at_text = "" if state.closed_at is None else f" ({format_instant(state.closed_at, at)})"
         ending = f"{sanitize(receipt(request))}{closed_at_text}."
@@ -124,9 +125,10 @@ def request_message(
 
 def notice(text: str, button: str = "", link: str = "") -> SlackMessage:
     """Return a short reply to a button press. With a `link`, the reply has a link button labeled `button`."""
-    return SlackMessage(
-        text, [_section(sanitize(text)), *([_actions_block(_link_button(button, link))] if link else [])]
-    )
+    blocks = [_section(sanitize(text))]
+    if link:
+        blocks.append(_actions_block(_link_button(button, link)))
+    return SlackMessage(text, blocks)
 
 
 def rejection_modal(version: RequestVersion, channel: str, prompt: str) -> Block:
@@ -172,19 +174,13 @@ def payload_text_of(request: Request) -> str | None:
     """
     if request.kind != "approval" or request.damaged or request.original is not None or attachments_in(request.payload):
         return None
-    text = (
-        ""
-        if request.payload is None
-        else mark_invisible("\n".join(_payload_lines(with_documents_described(request.payload))))
-    )
+    text = ""
+    if request.payload is not None:
+        text = mark_invisible("\n".join(_payload_lines(with_documents_described(request.payload))))
     has_secret = redact(request.payload, fully=True, schema=request._redaction_schema) != request.payload
     is_prompt_incomplete = str(prompt_of(request)) != mark_invisible(request.prompt)
-    if (
-        has_secret
-        or is_prompt_incomplete
-        or len(text) > MAX_PAYLOAD_CHARACTERS
-        or text.count("\n") >= MAX_PAYLOAD_LINES
-    ):
+    is_too_long = len(text) > MAX_PAYLOAD_CHARACTERS or text.count("\n") >= MAX_PAYLOAD_LINES
+    if has_secret or is_prompt_incomplete or is_too_long:
         return None
     return text
 

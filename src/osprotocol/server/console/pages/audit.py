@@ -63,6 +63,7 @@ async def audit_page(request: Request, state: RequestState, principal: Auditor) 
         # A principal who is restricted to some workflows does not get the names of all users.
         people=sorted(user.name for user in await state.services.users.all()) if principal.workflows is None else (),
         head=await state.services.audit_log.head(),
+        # "" means not checked, None that the log is intact, and a number is the first altered entry.
         checked=await state.services.audit_log.verify() if "verify" in request.query_params else "",
     )
 
@@ -112,11 +113,8 @@ async def export_decisions(
     if format == "ndjson":
         chunks, media_type, filename = as_ndjson(decisions), "application/x-ndjson", "decisions.ndjson"
     else:
-        chunks, media_type, filename = (
-            as_csv(decisions, "," if format == "csv" else ";", time_zone),
-            "text/csv",
-            "decisions.csv",
-        )
+        delimiter = "," if format == "csv" else ";"
+        chunks, media_type, filename = as_csv(decisions, delimiter, time_zone), "text/csv", "decisions.csv"
     return StreamingResponse(
         chunks, media_type=media_type, headers={"Content-Disposition": f'attachment; filename="{filename}"'}
     )

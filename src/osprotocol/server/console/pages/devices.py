@@ -111,11 +111,9 @@ async def _test_devices(request: Request, state: ScopedState) -> list[tuple[str,
     """
     from osprotocol.server.outbound.push import push
 
-    secret, now, test_results = (
-        await state.services.settings.get(SECRET_SETTING) or "",
-        authenticator_of(request).clock.now(),
-        list[tuple[str, str]](),
-    )
+    secret = await state.services.settings.get(SECRET_SETTING) or ""
+    now = authenticator_of(request).clock.now()
+    test_results: list[tuple[str, str]] = []
     for device in await state.services.devices.of_user(state.principal.name):
         push_result = await push(
             device,

@@ -87,11 +87,17 @@ async def find_page(
     runs_by_arguments = await _list_runs_with_timeout(state, Filter(arguments=text)) if is_searched else []
     runs = await _find_runs(state, text) if is_searched else []
     # Do not list a run twice. Either list is None if its search timed out, and the template needs to see that None.
-    runs_by_arguments = runs_by_arguments and [
-        run for run in runs_by_arguments if all(listed_run.id != run.id for listed_run in runs or ())
-    ]
+    if runs_by_arguments and runs:
+        listed_ids = {run.id for run in runs}
+        runs_by_arguments = [run for run in runs_by_arguments if run.id not in listed_ids]
     return await render(
-        request, "find.html", text=text, runs=runs, given=runs_by_arguments, is_searched=is_searched, groups=groups
+        request,
+        "find.html",
+        text=text,
+        runs=runs,
+        runs_by_arguments=runs_by_arguments,
+        is_searched=is_searched,
+        groups=groups,
     )
 
 

@@ -4,12 +4,16 @@ The answer form also appears in the inbox and on a run's page, and always posts 
 *answer link* from a notification, without signing in; `principal.request` is then the id of the only request that the
 link allows. `Request` is a run's request to people, ``http`` is the HTTP request, and a *sheet* is a modal dialog.
 
-Besides the inputs of the answer itself (the ``entries``), the form has these fields:
+In the routes, ``entries`` is the whole submitted form, with all values of each input. ``fields`` has only the first
+value of each, and "" for a missing one. It serves to read these fixed fields, which surround the answer's own inputs:
 
 - ``decision``: the pressed button, such as ``approve``, ``reject``, ``respond``, or one that adds or removes a row.
 - ``seen``: the version of the request that the form showed. An answer counts only for that version.
 - ``viewed``: set once the person has seen the collapsed parts of the request.
 - ``from``: the page with the form: ``run``, an inbox view (``mine`` or ``all``), or else the request's own page.
+
+`Permission.RESPOND` only admits a person to the answer route; `answering.answer` then checks the permission that the
+kind of request needs. `Permission.ANSWER` is the approvers' permission.
 """
 
 from __future__ import annotations
@@ -186,6 +190,7 @@ async def _render_rejected_answer(
 def _sheet_of(request: Request, decision: str) -> str:
     """Return the name of the dialog that a decision was submitted from; "" if it came from no dialog."""
     if request.kind == "approval":
+        # The buttons that add or remove a row of the edited payload are in the dialog for approving.
         return "reject" if decision == "reject" else "approve"
     return decision if decision in ("approve", "reject") else ""
 
@@ -292,8 +297,8 @@ async def _render_request(
         entries: what to fill the answer's inputs with; None for their initial values.
         problems: the validation errors, as pairs of a path in the answer and a text.
         sheet: the dialog that was submitted. It is opened again, unless the request has changed and must be read first.
-        values: the HTTP ``status``, and template variables: ``trouble`` is an error text, and ``field`` the id of the
-            input at fault.
+        values: the HTTP ``status``, and template variables: ``trouble`` is an error text, ``field`` the id of the
+            input at fault, and ``to`` the name that was entered for a delegation.
     """
     question = await question_of(
         state,

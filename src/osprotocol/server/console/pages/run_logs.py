@@ -6,6 +6,7 @@ are the callers.
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 
@@ -65,28 +66,30 @@ async def log_page(
         if len(newest) <= LINES_PER_PAGE:
             return LogPage(newest, failure=_failure_line_number(newest, run))
     all_lines = [line async for batch in read_whole_log(engine, run.id) for line in batch]
-    matching_lines = [
-        line
-        for line in all_lines
-        if (not levels or line.level in levels or line.level not in LEVELS)
-        and (not key or line.key == key)
-        and text.casefold() in f"{line.message} {line.step or ''} {_format_fields(line)}".casefold()
-    ]
-    # The double negation rounds the division up.
-    pages = max(1, -(-len(matching_lines) // LINES_PER_PAGE))
+    matching_lines = [line for line in all_lines if _matches(line, levels=levels, text=text, key=key)]
+    pages = max(1, math.ceil(len(matching_lines) / LINES_PER_PAGE))
     page = min(max(page, 1), pages)
     end = len(matching_lines) - (page - 1) * LINES_PER_PAGE
     page_lines = matching_lines[max(0, end - LINES_PER_PAGE) : end]
     return LogPage(
         page_lines,
-        page,
-        pages,
-        len(matching_lines),
-        level if levels else "",
-        text,
-        key,
-        _failure_line_number(page_lines, run),
+        page=page,
+        pages=pages,
+        found=len(matching_lines),
+        level=level if levels else "",
+        text=text,
+        key=key,
+        failure=_failure_line_number(page_lines, run),
     )
+
+
+def _matches(line: LogLine, *, levels: Sequence[str], text: str, key: str) -> bool:
+    """Return whether a line passes the filters of `log_page`. An empty filter passes every line."""
+    if levels and line.level in LEVELS and line.level not in levels:
+        return False
+    if key and line.key != key:
+        return False
+    return text.casefold() in f"{line.message} {line.step or ''} {_format_fields(line)}".casefold()
 
 
 def _failure_line_number(lines: Sequence[LogLine], run: RunSnapshot) -> int:

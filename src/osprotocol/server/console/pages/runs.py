@@ -38,7 +38,6 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 _CHART_HEIGHT_PX = 44
-"""The height of the chart."""
 _COLUMNS_BY_PERIOD = {period.length: period.columns for period in PERIODS.values()}
 """The number of columns in the chart, by the length of its period."""
 _DEFAULT_CHART_PERIOD = PERIODS["7d"].length
@@ -135,18 +134,18 @@ async def _ended_runs_chart(
     Return None if the filter searches text or arguments, or matches only unfinished runs, or if the engine rejects the
     filter for a histogram or does not let this user count the runs.
     """
-    if (
-        run_filter.text
-        or run_filter.arguments
-        or run_filter.retrying
-        or (run_filter.status and FINAL_STATUSES.isdisjoint(run_filter.status))
-    ):
+    is_search = run_filter.text or run_filter.arguments
+    matches_only_unfinished = run_filter.retrying or (
+        run_filter.status and FINAL_STATUSES.isdisjoint(run_filter.status)
+    )
+    if is_search or matches_only_unfinished:
         return None
     end = run_filter.ended_before or current_time
-    # Without a bound on when the runs ended, begin where they may have started, but at most 30 days back.
-    start = run_filter.ended_after or max(
-        run_filter.started_after or end - _DEFAULT_CHART_PERIOD, end - PERIODS["30d"].length
-    )
+    start = run_filter.ended_after
+    if start is None:
+        # Without a bound on when the runs ended, begin where they may have started, but at most 30 days back.
+        earliest_start = run_filter.started_after or (end - _DEFAULT_CHART_PERIOD)
+        start = max(earliest_start, end - PERIODS["30d"].length)
     columns = _COLUMNS_BY_PERIOD.get(end - start, _COLUMNS_BY_PERIOD[timedelta(days=1)])
     try:
         histogram = await state.engine.histogram(replace(run_filter, ended_after=start), columns)

@@ -67,7 +67,8 @@ async def _render_page(
         secret: the secret of the token that was just created.
         invited: a user's name and the sign-in link that was just created for that user.
     """
-    is_user_admin, user = state.principal.may(Permission.PEOPLE), await state.services.users.find(state.principal.name)
+    is_user_admin = state.principal.may(Permission.PEOPLE)
+    user = await state.services.users.find(state.principal.name)
     # The page describes each role by what it adds to a viewer. RESPOND is left out, because every role that has it also
     # has a more specific permission.
     unlisted_permissions = GRANTS[Role.VIEWER] | {Permission.RESPOND}
@@ -117,7 +118,8 @@ async def choose_theme(request: Request, principal: AnyUser) -> Response:
 async def choose_password(request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Set the user's own password, which ends their other sessions. An existing password must be entered too."""
     form = await request.form(max_files=0, max_fields=10)
-    authenticator, client_address = authenticator_of(request), authenticator_of(request).client_address(request)
+    authenticator = authenticator_of(request)
+    client_address = authenticator.client_address(request)
     try:
         if principal.session is None:
             raise NotPermittedError(principal.name, "choose a password with a token", "sign in with a browser")
@@ -125,9 +127,8 @@ async def choose_password(request: Request, state: RequestState, principal: AnyU
         # `record_sign_in` resets the count.
         authenticator.rate_limiter.begin_sign_in(client_address, principal.name)
         current_hash = await state.services.users.password_hash_of(principal.name)
-        if current_hash is not None and not await authenticator.passwords.verify(
-            str(form.get("current", "")), current_hash
-        ):
+        entered_password = str(form.get("current", ""))
+        if current_hash is not None and not await authenticator.passwords.verify(entered_password, current_hash):
             raise InvalidOptionError("current password", "is wrong")
         authenticator.rate_limiter.record_sign_in(client_address, principal.name)
         new_password = str(form.get("password", ""))
@@ -222,10 +223,8 @@ async def add_user(request: Request, state: RequestState, principal: UserAdmin) 
         if "/" in name:
             raise InvalidOptionError("name", "contains a slash")
         with acting_as(principal):
-            groups, workflows = (
-                _parse_group_names(form.get("groups", "")),
-                _parse_workflow_names(form.get("workflows", "")),
-            )
+            groups = _parse_group_names(form.get("groups", ""))
+            workflows = _parse_workflow_names(form.get("workflows", ""))
             user = await state.services.users.add(
                 name, roles, groups=groups, workflows=workflows or None, by=principal.name
             )
@@ -255,13 +254,14 @@ async def change_user(name: str, request: Request, state: RequestState, principa
         if action == "link":
             return await _render_with_sign_in_link(request, state, name)
         disabled = {"disable": True, "enable": False}.get(action)
-        if disabled is None and (not roles or not set(roles) <= {role.value for role in Role}):
+        saves_rights = disabled is None
+        if saves_rights and (not roles or not set(roles) <= {role.value for role in Role}):
             raise InvalidOptionError("roles", "choose at least one of the roles")
-        change = ChangeUserBody.model_validate({"roles": roles if disabled is None else None, "disabled": disabled})
+        change = ChangeUserBody.model_validate({"roles": roles if saves_rights else None, "disabled": disabled})
         # None leaves a setting unchanged. An empty workflows field gives (), which lifts the restriction to some
         # workflows.
-        groups = _parse_group_names(form["groups"]) if disabled is None and "groups" in form else None
-        workflows = _parse_workflow_names(form["workflows"]) if disabled is None and "workflows" in form else None
+        groups = _parse_group_names(form["groups"]) if saves_rights and "groups" in form else None
+        workflows = _parse_workflow_names(form["workflows"]) if saves_rights and "workflows" in form else None
         with acting_as(principal):
             user = await state.services.users.change(
                 name,

@@ -34,6 +34,9 @@ _LOCAL_PATH = re.compile(r"/(?![/\\])[^\\\x00-\x20\x7f]*\Z")
 It rejects a leading ``//``, backslashes, spaces and control characters, with which a browser could read the text as
 another host.
 """
+_MAX_PATH_CHARACTERS = 2_000
+_MAX_FIELD_CHARACTERS = 200
+"""A submitted name or code is cut to this length."""
 _WRONG_CREDENTIALS = "The name or password is wrong."
 _NO_COOKIE = (
     "The browser did not keep the cookie of this sign-in. Allow cookies for this site; an admin can check that its "
@@ -48,9 +51,12 @@ def safe_next_path(text: object) -> str:
     A safe path leads neither to another site, nor through ``..`` to another application on this host, nor back to the
     routes for signing in and out.
     """
-    if isinstance(text, str) and len(text) <= 2_000 and _LOCAL_PATH.match(text) and not text.startswith("/sign-"):
-        return "/" if ".." in unquote(urlsplit(text).path).split("/") else text
-    return "/"
+    if not isinstance(text, str) or len(text) > _MAX_PATH_CHARACTERS:
+        return "/"
+    if not _LOCAL_PATH.match(text) or text.startswith("/sign-"):
+        return "/"
+    segments = unquote(urlsplit(text).path).split("/")
+    return "/" if ".." in segments else text
 
 
 @router.get("/sign-in", dependencies=[allow(Permission.PUBLIC)])
@@ -67,7 +73,7 @@ async def show_sign_in(request: Request, state: RequestState) -> Response:
     - A visitor whom the authenticating proxy names is signed in.
     """
     next_path = safe_next_path(request.query_params.get("next"))
-    code = request.query_params.get("code", "")[:200]
+    code = request.query_params.get("code", "")[:_MAX_FIELD_CHARACTERS]
     if not code:
         if await authenticator_of(request).current_principal(request) is not None:
             return redirect(next_path)
@@ -90,14 +96,15 @@ async def sign_in(request: Request, state: RequestState) -> Response:
     # There is no session yet, and so no CSRF token. Check instead that the form came from our own page.
     csrf.check_from_our_page(request)
     form = await request.form(max_files=0, max_fields=10)
-    next_path, code = safe_next_path(form.get("next")), str(form.get("code", ""))[:200]
-    name, password = str(form.get("name", ""))[:200].strip(), str(form.get("password", ""))
+    next_path = safe_next_path(form.get("next"))
+    code = str(form.get("code", ""))[:_MAX_FIELD_CHARACTERS]
+    name = str(form.get("name", ""))[:_MAX_FIELD_CHARACTERS].strip()
+    password = str(form.get("password", ""))
     try:
-        user_name = await (
-            _authenticate_by_link(request, state, code)
-            if code
-            else _authenticate_by_password(request, state, name, password)
-        )
+        if code:
+            user_name = await _authenticate_by_link(request, state, code)
+        else:
+            user_name = await _authenticate_by_password(request, state, name, password)
     except TooManyRequestsError as error:
         return await render_sign_in(
             request, next_path, code=code, name=name, problem=f"{str(error).capitalize()}.", status=429,
@@ -129,9 +136,9 @@ async def sign_out(
 
 
 async def sign_in_with_account(
-    request: Request, state: ScopedState, account: Account, there: str, via: str
+    request: Request, state: ScopedState, account: Account, next_path: str, via: str
 ) -> Response:
-    """Sign in the user of a company account, and return a page that continues to the path `there`.
+    """Sign in the user of a company account, and return a page that continues to the path `next_path`.
 
     `via` names the way of signing in, for the audit log. The response is a page and not a redirect, because a browser
     that comes from another site sends the new cookie only on a navigation from our own page.
@@ -144,9 +151,9 @@ async def sign_in_with_account(
     # `sign_in` sets the user's roles from the account's groups, so open event streams must check their permissions
     # again.
     authenticator.notify_rights_changed()
-    onward = f"/sign-in?{urlencode({'next': there, 'signed': 1})}"
+    onward = f"/sign-in?{urlencode({'next': next_path, 'signed': 1})}"
     headers = {"Refresh": f"0; url={url(onward)}"}
-    response = await render_sign_in(request, there, name=name, onward=onward, headers=headers)
+    response = await render_sign_in(request, next_path, name=name, onward=onward, headers=headers)
     await authenticator.sessions.open(request, response, name)
     await state.services.audit_log.record("session.open", name, via)
     return response
@@ -187,7 +194,7 @@ async def _authenticate_by_password(request: Request, state: ScopedState, name: 
 
 async def render_sign_in(
     request: Request,
-    there: str,
+    next_path: str,
     *,
     code: str = "",
     name: str = "",
@@ -200,7 +207,7 @@ async def render_sign_in(
 
     Args:
         request: the HTTP request.
-        there: the path to go to after signing in.
+        next_path: the path to go to after signing in.
         code: the code of a one-time link, for which the page shows a button.
         name: the user name to fill in.
         problem: why the last try failed.
@@ -214,10 +221,10 @@ async def render_sign_in(
         "sign_in.html",
         status=status,
         headers=headers,
-        next=there,
+        next=next_path,
         code=code,
         name=name,
         problem=problem,
         onward=onward,
-        company=None if sso_url is None else f"{sso_url}?{urlencode({'next': there})}",
+        company=None if sso_url is None else f"{sso_url}?{urlencode({'next': next_path})}",
     )

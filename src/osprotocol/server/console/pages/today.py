@@ -156,10 +156,10 @@ def _failure_reason(
     columns = [Column(failures.start, "", {"failed": run_count}) for run_count in failure.columns]
     bounds = {"endedAfter": format_instant(failures.start), "endedBefore": format_instant(failures.end)}
     return FailureReason(
-        failure,
-        strip_step_prefix(error_line(failure.type, failure.message)),
-        chart(columns, _SPARKLINE_HEIGHT_PX),
-        urlencode({"failure": failure.id, **bounds}),
-        [run_by_id[run_id] for run_id in failure.run_ids if run_id in run_by_id],
-        len(unretryable_ids.intersection(failure.run_ids)),
+        failure=failure,
+        text=strip_step_prefix(error_line(failure.type, failure.message)),
+        when=chart(columns, _SPARKLINE_HEIGHT_PX),
+        matching=urlencode({"failure": failure.id, **bounds}),
+        titles=[run_by_id[run_id] for run_id in failure.run_ids if run_id in run_by_id],
+        rejected=len(unretryable_ids.intersection(failure.run_ids)),
     )

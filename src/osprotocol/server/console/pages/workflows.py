@@ -97,13 +97,12 @@ async def _statistics_by_workflow(state: ScopedState) -> dict[str, WorkflowStati
 async def workflows_page(http: HttpRequest, state: RequestState, principal: Reader) -> HTMLResponse:
     """List the workflows, with the outcomes and durations of their recent runs and the time that answers took."""
     info_by_name = {info.name: info for info in state.client.workflows()}
-    statistics_by_name, period_start = await _statistics_by_workflow(state), now(http) - timedelta(days=_DAYS)
+    statistics_by_name = await _statistics_by_workflow(state)
+    period_start = now(http) - timedelta(days=_DAYS)
     queues = await state.engine.queues()
     # The workflows that this server has loaded come first, then those that are known only from runs or queues.
-    names = [
-        *info_by_name,
-        *sorted({*statistics_by_name, *(queue.workflow for queue in queues if queue.workflow)} - info_by_name.keys()),
-    ]
+    names_in_database = {*statistics_by_name, *(queue.workflow for queue in queues if queue.workflow)}
+    names = [*info_by_name, *sorted(names_in_database - info_by_name.keys())]
     troubled_names = {queue.workflow for queue in queues if queue.troubled_runs or queue.pauses}
     # Move the workflows that have a problem or a pause to the top. The sort is stable.
     names.sort(key=lambda name: name not in troubled_names)
@@ -201,7 +200,7 @@ async def start_run(name: str, http: HttpRequest, state: RequestState, principal
     """
     info = describe_workflow(state, name)
     entries = await entries_in(http)
-    form_values = FormValues({name: first_of(entries, name) for name in entries})
+    form_values = FormValues({field: first_of(entries, field) for field in entries})
     try:
         initial_input, _ = await _initial_input(state, info, form_values)
     except RunNotFoundError as error:
@@ -278,7 +277,10 @@ async def _render_start_form(
     summary += [(f"start-{field}", message) for field, message in option_problems]
     if error is not None and not summary:
         summary.append(("", str(error)))
-    status = error.http_status if error is not None else 422 if option_problems else 200
+    if error is not None:
+        status = error.http_status
+    else:
+        status = 422 if option_problems else 200
     return await render(
         http,
         "start.html",

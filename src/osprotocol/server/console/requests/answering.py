@@ -73,14 +73,14 @@ class Question:
         blocked: the text that says why this person cannot answer; empty if they can, or if the request is closed.
         answers_for: the person on whose behalf this person would answer; empty if they answer for themselves.
         is_by_link: whether this person came by an answer link without signing in, which only lets them answer.
-        is_typed: whether the form holds what this person submitted, instead of its initial values.
+        is_submitted: whether the form holds what this person submitted, instead of its initial values.
         reason: the reason that this person submitted, if the page is shown again.
         sheet: the dialog from which they submitted, if the page is shown again: ``approve``, ``reject`` or
             ``delegate``.
         is_sheet_open: whether that dialog is still open. It is closed if the request has changed.
         outcome: a sentence with the request's result or this person's vote; empty while it waits for this person.
         following: the id of the next request for this person, once this request has an `outcome`; otherwise None.
-        obstacles: the approvers who cannot answer, and the guards that have no effect.
+        obstacles: the approvers who cannot answer, and the rules such as ``four_eyes`` that bar nobody.
     """
 
     request: Request
@@ -93,7 +93,7 @@ class Question:
     blocked: str
     answers_for: str = ""
     is_by_link: bool = False
-    is_typed: bool = False
+    is_submitted: bool = False
     reason: str = ""
     sheet: str = ""
     is_sheet_open: bool = False
@@ -119,7 +119,7 @@ class Question:
     @property
     def refusal(self) -> str:
         """The submitted answer to an interrupt, if it is a text that says no (see `refusal_in`); otherwise ""."""
-        return refusal_in(self.request, self.form.entries) if self.form and self.is_typed else ""
+        return refusal_in(self.request, self.form.entries) if self.form and self.is_submitted else ""
 
     @property
     def overrides_rejection(self) -> bool:
@@ -231,7 +231,7 @@ async def question_of(
         blocked=blocked,
         answers_for=answers_for,
         is_by_link=state.principal.request is not None,
-        is_typed=entries is not None,
+        is_submitted=entries is not None,
         reason=reason,
         sheet=sheet,
         is_sheet_open=is_sheet_open,
@@ -296,7 +296,11 @@ def payload_of(request: Request, principal: Principal, code: str = "") -> Markup
 
 
 def form_of(request: Request, entries: Entries | None, problems: Iterable[tuple[str, str]] = ()) -> Form:
-    """Return a request's form. Its initial value is an approval's payload, or an earlier answer that was rejected."""
+    """Return a request's form.
+
+    Its initial value is an approval's payload. An input has one only if the run's code has rejected an earlier answer
+    and opened the request again.
+    """
     initial = request.payload if request.kind == "approval" else request.answer
     # If `large` is set, the request may hold only a preview of the answer, which must not prefill the form.
     if initial is None or request.large is not None:
@@ -353,7 +357,7 @@ async def answer(state: ScopedState, request: Request, submitted: Mapping[str, s
     The decision is the button that was pressed:
 
     - ``approve`` or ``reject``: a vote. An approval includes any edits of the payload.
-    - ``respond``: the form's value answers an input.
+    - ``respond``: the form's value answers an input. So does a form that was submitted without a button.
     - ``text``: the same, after the person has confirmed that a text that says no is meant as text (see `refusal_in`).
     - ``retry``, ``accept`` or ``skip``: the answer to an attention request.
 
@@ -376,7 +380,8 @@ async def answer(state: ScopedState, request: Request, submitted: Mapping[str, s
         reason = submitted["reason"].strip() or None
         if decision == "approve":
             # If the request has changed since it was shown, do not parse the form: its untouched fields would get
-            # values that this person has not seen. The digest names the current version too.
+            # values that this person has not seen. `vote` then raises `StaleRequestError`. The engine accepts either
+            # `seen` or `digest` as the name of a version.
             is_current = seen_version in (request.seen, request.digest)
             value = _edited_payload(request, entries) if is_current else None
             body = ApproveBody(reason=reason, seen=seen_version, value=value)
@@ -433,8 +438,9 @@ def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
     skips_step = request.kind == "attention" and decision == "skip"
     if not (is_answer or skips_step):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))
-    # A gate was added to the run from outside, so no Python type in the run's code loads its answer.
-    parsed = parse_form(form_of(request, entries), is_typed=not request.gate)
+    # A *gate* is a request that was added to the run from outside, so no type in the run's code loads its answer.
+    has_python_type = not request.gate
+    parsed = parse_form(form_of(request, entries), is_typed=has_python_type)
     if parsed.value is ABSENT or parsed.problems:
         raise InvalidAnswerError(request.run_id, request.id, parsed.problems)
     return {"action": "skip", "value": parsed.value} if decision == "skip" else parsed.value

@@ -66,7 +66,8 @@ def with_documents(value: Any, request_id: str, *, can_open: bool, code: str = "
         if (link := link_of(part)) is None:
             return None
         url = parse_url(link.url)
-        document.href, document.text = None if MASK in link.url else str(url), link.label or link.url
+        document.href = None if MASK in link.url else str(url)
+        document.text = link.label or link.url
         document.detail = f"{url.host}" if url.scheme == "https" else f"{url.host}, not encrypted"
         return document
 

@@ -67,9 +67,9 @@ async def read_earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: s
 def _hide_redacted(value: Any) -> Any:
     """Return the value with each redacted part replaced by `HIDDEN`. A redacted key hides its whole object."""
     if isinstance(value, dict):
-        return (
-            HIDDEN if any(MASK in key for key in value) else {key: _hide_redacted(part) for key, part in value.items()}
-        )
+        if any(MASK in key for key in value):
+            return HIDDEN
+        return {key: _hide_redacted(part) for key, part in value.items()}
     if isinstance(value, list):
         return [_hide_redacted(part) for part in value]
     return HIDDEN if isinstance(value, str) and MASK in value else value

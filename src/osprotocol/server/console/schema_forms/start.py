@@ -49,13 +49,14 @@ def parse_run_options(entries: Mapping[str, str]) -> tuple[RunOptions | None, li
         if not separator or not name.strip():
             problems.append(("labels", f"{line[:60]!r} must have the form name=value"))
         labels[name.strip()] = value.strip()
-    text, timeout = entries["timeout"].strip().lower(), None
+    text = entries["timeout"].strip().lower()
     seconds = read_duration(text)
     if text and seconds is None:
         problems.append(("timeout", f"{text[:40]!r} is not a duration; use 30s, 5m, 1h30m or 7d"))
     if problems:
         return None, problems
     try:
+        timeout = None
         if seconds is not None:
             action: Any = entries["on_timeout"] if entries["on_timeout"] in dict(TIMEOUT_ACTIONS) else "fail"
             timeout = Timeout(ms=round(min(seconds, limits.DURATION_MS) * 1_000), on_timeout=action)

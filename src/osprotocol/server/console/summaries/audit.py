@@ -104,9 +104,8 @@ def sentence_of(entry: AuditEntry) -> Sentence:
     verb = _VERB_BY_ACTION.get(entry.action, entry.action)
     if entry.action == "request.vote":
         verb = "approved" if detail.get("approved") else "rejected"
-        if changes := [
-            FieldChange(change["field"], change["from"], change["to"]) for change in detail.get("changes", ())
-        ]:
+        changes = [FieldChange(change["field"], change["from"], change["to"]) for change in detail.get("changes", ())]
+        if changes:
             qualifier = f"{_qualifier(entry.action, detail)} ({summary(changes)})".lstrip()
             return Sentence(f"changed and {verb}", more=qualifier, reason=reason)
     elif entry.action == "runs.prune":

@@ -56,22 +56,24 @@ class _Frame(NamedTuple):
         return installed_root(self.file) or (stdlib_match[0] if stdlib_match else None)
 
 
+class _ParsedException(NamedTuple):
+    """One exception of a traceback: its frames, outermost first, and the line with its type and message."""
+
+    frames: list[_Frame]
+    error: str
+
+
 def raised_at(traceback: str) -> CodeLine | None:
     """Return the innermost line of user code in the earliest exception that has one; None if there is none.
 
     User code is code that is not installed, or that is in the same package as the step's or workflow's function. If a
     step calls ``httpx.get`` and that raises, the result is the step's line with the call.
     """
-    chain = _parse_exception_chain(traceback)
-    # Code that handles one step's failure may call another step. Skip the exceptions of the handled failure.
-    indexes_after_wrappers = [
-        next_index for next_index, (_, error) in enumerate(chain, 1) if _WRAPPER_ERROR.match(error)
-    ]
-    chain = chain[indexes_after_wrappers[-1] if indexes_after_wrappers else 0 :] or chain
+    chain = _after_handled_failures(_parse_exception_chain(traceback))
     if not chain:
         return None
     # The first frame of the last exception is the function that the worker called, which may be installed too.
-    user_packages = (None, chain[-1][0][0].package)
+    user_packages = (None, chain[-1].frames[0].package)
     for frames, error in chain:
         user_frame = next((frame for frame in reversed(frames) if frame.package in user_packages), None)
         if user_frame is not None:
@@ -80,9 +82,20 @@ def raised_at(traceback: str) -> CodeLine | None:
     return None
 
 
-def _parse_exception_chain(traceback: str) -> list[tuple[list[_Frame], str]]:
+def _after_handled_failures(chain: list[_ParsedException]) -> list[_ParsedException]:
+    """Return the exceptions that follow the last wrapper error; the whole chain if none follows, or it has no wrapper.
+
+    Code that handles one step's failure may call another step. The exceptions up to the wrapper belong to the first.
+    """
+    for index in reversed(range(len(chain))):
+        if _WRAPPER_ERROR.match(chain[index].error):
+            return chain[index + 1 :] or chain
+    return chain
+
+
+def _parse_exception_chain(traceback: str) -> list[_ParsedException]:
     """Return the frames and the error line of each chained exception, earliest first."""
-    chain: list[tuple[list[_Frame], str]] = []
+    chain: list[_ParsedException] = []
     frames: list[_Frame] = []
     for raw_line in traceback.splitlines():
         prefix = _GROUP_PREFIX.match(raw_line)
@@ -94,7 +107,7 @@ def _parse_exception_chain(traceback: str) -> list[tuple[list[_Frame], str]]:
             continue
         # An unindented line after frames is the exception's type and message.
         elif not line.startswith(" "):
-            chain.append((frames, line))
+            chain.append(_ParsedException(frames, line))
             frames = []
         # This is source code, unless it is only the markers with which Python underlines an expression.
         elif line.startswith("    ") and not set(line) <= set(" ^~"):

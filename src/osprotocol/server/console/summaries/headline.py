@@ -29,6 +29,8 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 from osprotocol.server.console.timelines.timeline import Timeline
 
+_MAX_SEARCHED_BARS = 50
+
 
 @dataclass(frozen=True, slots=True)
 class Headline:
@@ -70,7 +72,8 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
             "Waiting for a pause to end" if is_pause(run.stuck) else "This run is stuck", (run.stuck, *wait_sentences)
         )
     if run.retrying is not None:
-        failure_text, next_try_text = failed_try(run.retrying), next_try_of(run, now)
+        failure_text = failed_try(run.retrying)
+        next_try_text = next_try_of(run, now)
         return Headline(f"Retrying, {next_try_text}", (failure_text[0].upper() + failure_text[1:], *wait_sentences))
     if run.status is RunStatus.PENDING:
         return Headline(_pending(run, now))
@@ -103,7 +106,7 @@ def _working(run: RunSnapshot, timeline: Timeline, now: datetime) -> str:
     if last_attempt is not None and last_attempt.ended_at is not None:
         return f"Waiting for attempt {run.attempt + 1}; attempt {last_attempt.name} failed: {last_attempt.reason}"
     # Only the newest bars are searched, so that the cost does not grow with the length of the run.
-    is_sleeping = any(bar.kind == "sleep" and bar.ended_at is None for bar in timeline.bars[-50:])
+    is_sleeping = any(bar.kind == "sleep" and bar.ended_at is None for bar in timeline.bars[-_MAX_SEARCHED_BARS:])
     activity = "Sleeping" if is_sleeping and run.worker is None else "Working"
     attempt_suffix = f", attempt {run.attempt}" if run.attempt > 1 else ""
     since = last_attempt.started_at if last_attempt is not None else run.created_at
@@ -133,6 +136,7 @@ def _waiting_sentences(run: RunSnapshot, requests: Sequence[Request], now: datet
             sentences.append(f"Waiting for {describe_wait(wait)} with key {wait.key}, {rough(now - wait.since)}")
             if wait.until is not None:
                 sentences.append(f"Expires {_time_until(wait.until, now)}. Without a message: an error in the run.")
+    # A child that is paused, or waits for a slot under a limit ("place"), needs no answer.
     child_waits = [wait for wait in run.waiting_on if wait.run_id is not None and wait.kind not in ("paused", "place")]
     if len(requests) == 1:
         sentences += [request_wait_text(requests[0], now), *expiry_sentences(requests[0], now)]

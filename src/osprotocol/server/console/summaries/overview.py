@@ -68,9 +68,9 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     kinds: list[IncidentKind] = [incident.kind for incident in overview.problems if _is_notable(incident)]
     # Mention the failures of the whole period even without a current incident, because they can still be retried.
     kinds.append("failed")
-    lines = (
-        [] if overview.workers else ["No worker is running, so no run continues. Start one with 'osp worker TARGET'."]
-    )
+    lines = []
+    if not overview.workers:
+        lines.append("No worker is running, so no run continues. Start one with 'osp worker TARGET'.")
     lines += [line for kind in dict.fromkeys(kinds) for line in _incident_sentences(kind, overview)]
     lines += _request_sentences(overview, now)
     if not lines:
@@ -99,10 +99,8 @@ def _is_notable(incident: Incident) -> bool:
 def _incident_sentences(kind: IncidentKind, overview: Overview) -> Iterable[str]:
     """Yield at most one sentence that sums up the incidents of one kind."""
     incidents = list(filter(_is_notable, overview.of_kind(kind)))
-    runs, lanes = (
-        sum(incident.count for incident in incidents),
-        [lane for incident in incidents for lane in incident.lanes],
-    )
+    runs = sum(incident.count for incident in incidents)
+    lanes = [lane for incident in incidents for lane in incident.lanes]
     if kind == "retrying":
         yield f"{count(runs, 'run is', 'runs are')} retrying after an error."
     elif kind == "stopped":

@@ -56,10 +56,14 @@ class TimelineCache:
             timeline.feed(heads)
             if len(heads) < _EVENTS_PER_READ:
                 break
-        # Evict the least recently used timelines. The last timeline stays, however many bars it has.
-        while len(self._timeline_by_key) > _MAX_TIMELINES or (
-            len(self._timeline_by_key) > 1
-            and sum(len(cached.bars) for cached in self._timeline_by_key.values()) > _MAX_BARS
-        ):
-            self._timeline_by_key.popitem(last=False)
+        self._evict()
         return timeline
+
+    def _evict(self) -> None:
+        """Drop the least recently used timelines while the cache is too large. The newest always stays."""
+        while len(self._timeline_by_key) > 1 and self._is_too_large():
+            self._timeline_by_key.popitem(last=False)
+
+    def _is_too_large(self) -> bool:
+        timelines = self._timeline_by_key.values()
+        return len(timelines) > _MAX_TIMELINES or sum(len(timeline.bars) for timeline in timelines) > _MAX_BARS
