@@ -46,6 +46,11 @@ class ModelToolCall(NamedTuple):
     tool: str
     arguments: Any
 
+    @property
+    def id_and_tool(self) -> tuple[str, str]:
+        """What identifies the call even after middleware has changed its arguments."""
+        return self.id, self.tool
+
 
 class CallRecord:
     """The stored facts about one tool call, such as its idempotency key, its verdict and its result.
@@ -56,7 +61,8 @@ class CallRecord:
 
     Attributes:
         fields: the stored JSON data. ``key``, ``verdicts`` and ``result`` mean the same in all adapters. A direct
-            change to this dict is stored by the next `update` or `commit`.
+            change to this dict is stored by the next `update` or `commit`. `_verdicts.py` describes ``verdicts``,
+            `_guards.py` describes ``guards``, and `_claude/calls.py` lists the fields of Claude's calls.
         decisions: the decisions about the call in this pass, by a digest of its tool and arguments, so that further
             tries do not ask people again. They are not stored.
         _key_prefix: the prefix of the run's idempotency keys.
@@ -135,16 +141,21 @@ class CallRecord:
         """
         digest = digest_of_arguments(tool, arguments)
         self._try_counts[digest] += 1
-        is_first, is_original = self._try_counts[digest] == 1, next(iter(self._try_counts)) == digest
+        is_first = self._try_counts[digest] == 1
+        original_digest = next(iter(self._try_counts))  # that of the call's very first try
+        is_original = digest == original_digest
 
         def enter() -> None:
             step = agent_step()
-            # Old releases only: a later try finds no key if 0.3.0 made the earlier ones, each with its own key.
-            if is_original and (is_first or self.key is None):
-                self.fields |= {} if is_first else {"asked_tries": self._try_counts.total()}
+            key = self.key
+            if is_original and is_first:
                 self.store_key(step.idempotency_key)
-            elif (key := self.key) is not None:
+            elif key is not None:
                 step.use_keys(lambda: key if is_original else f"{key}:{digest}")
+            elif is_original:
+                # Old releases only: a later try finds no key if 0.3.0 made the earlier ones, each with its own key.
+                self.fields["asked_tries"] = self._try_counts.total()
+                self.store_key(step.idempotency_key)
 
         return enter
 
@@ -185,6 +196,13 @@ class CallRecord:
         return done
 
 
+class _UntakenCall(NamedTuple):
+    """A call that has not begun, or will begin again, with its record."""
+
+    call: ModelToolCall
+    record: CallRecord
+
+
 class ResponseCalls:
     """The records of the tool calls in one response of a model, for an agent in `ctx.host`.
 
@@ -198,13 +216,12 @@ class ResponseCalls:
     Attributes:
         parallel: executes the calls. If one fails, it holds the error back until the running steps of the others have
             ended, because the framework would cancel them.
-        _untaken: a pair of call and record for each call that has not been taken.
     """
 
     def __init__(self, name: object = None, calls: Iterable[ModelToolCall] = ()) -> None:
         self._name = name
         self.parallel = ParallelCalls()
-        self._untaken = [(call, self._create_record(index, call)) for index, call in enumerate(calls)]
+        self._untaken = [_UntakenCall(call, self._create_record(index, call)) for index, call in enumerate(calls)]
 
     def _create_record(self, index: int | None, call: ModelToolCall) -> CallRecord:
         """Create the record of a call. `index` is None for a call that is not in the model's response."""
@@ -216,35 +233,36 @@ class ResponseCalls:
         Middleware may have changed the call's arguments, so the id and the tool suffice for a match. If middleware has
         made the call up, a new record is created.
         """
-        # Each pair is (call, record), and ``[:2]`` of a call is its id and its tool.
-        candidates = [pair for pair in self._untaken if pair[0][:2] == call[:2]]
+        candidates = [untaken for untaken in self._untaken if untaken.call.id_and_tool == call.id_and_tool]
         if not candidates:
-            self._untaken += (candidates := [(call, self._create_record(None, call))])
-        # Prefer a call whose arguments are equal too, or else take the first.
-        return min(candidates, key=lambda pair: pair[0] != call)[1]
+            record = self._create_record(None, call)
+            self._untaken.append(_UntakenCall(call, record))
+            return record
+        # Prefer a call whose arguments are equal too.
+        return next((untaken for untaken in candidates if untaken.call == call), candidates[0]).record
 
     def take(self, call: ModelToolCall) -> CallRecord:
         """Return and remove the record of a call that begins, so that an identical call gets another record."""
         record = self.find(call)
-        self._untaken = [pair for pair in self._untaken if pair[1] is not record]
+        self._untaken = [untaken for untaken in self._untaken if untaken.record is not record]
         return record
 
     def put_back(self, call: ModelToolCall, record: CallRecord) -> None:
         """Return a record to the response, because its call will begin again after people have answered."""
-        self._untaken.append((call, record))
+        self._untaken.append(_UntakenCall(call, record))
 
     def block_all_but(self, calls: Iterable[ModelToolCall]) -> None:
         """Mark the calls that are missing from `calls` as blocked, because a guard has removed them.
 
         The mark keeps a later replay from executing such a call if the guard then leaves it in.
         """
-        ids_and_tools = {call[:2] for call in calls}
+        ids_and_tools = {call.id_and_tool for call in calls}
         run = workflow_run()
         # During a replay, store nothing: an earlier pass has come this far, and its guards may have decided otherwise.
         if run is None or run.has_more_to_replay:
             return
         for call, record in self._untaken:
-            if call[:2] not in ids_and_tools and not record.fields:
+            if call.id_and_tool not in ids_and_tools and not record.fields:
                 record.update(blocked=BLOCKED)
 
 

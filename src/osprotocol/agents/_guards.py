@@ -15,7 +15,7 @@ import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._runtime.adapters import current_host, digest_of_text
 from osprotocol._values.json import decode, encode
@@ -47,6 +47,31 @@ class _NotAgain(BaseException):
     """
 
 
+_StoredAnswer = dict[str, Any]
+"""An answer as JSON data, in one of three forms:
+
+- ``{"result": ...}``: a result.
+- ``{"error": ...}``: an error of the guards.
+- ``{"raised": True}``: the tool's own error, which the journal has with the try's step.
+"""
+
+
+class _PassageEnd(NamedTuple):
+    """How a passage has ended in an earlier pass. `Guards._store` writes the stored form, which `load` reads.
+
+    Attributes:
+        outcomes: the outcomes of the tries, as in `Guards._outcomes`.
+        answer: the guards' answer; None if it equals that of the last try.
+    """
+
+    outcomes: list[str]
+    answer: _StoredAnswer | None
+
+    @classmethod
+    def load(cls, stored: dict[str, Any]) -> _PassageEnd:
+        return cls(outcomes=stored["after"], answer=stored.get("answer"))
+
+
 class Guards:
     """One passage of a tool call through its guards. Each adapter has a subclass for its framework.
 
@@ -54,12 +79,7 @@ class Guards:
     `make_try`. The passage is stored in the record's field ``guards``, under its name, as a dict with these keys:
 
     - ``tries``: the label of each try.
-    - ``end``: absent until the guards have answered. Its key ``after`` lists the outcomes of the tries. ``answer`` is
-      the stored answer, which is omitted if it equals that of the last try. For a failure, ``attempt`` is the run's
-      `retry_id`.
-
-    A *stored answer* is ``{"result": ...}``, ``{"error": ...}`` for an error of the guards, or ``{"raised": True}`` for
-    the tool's own error.
+    - ``end``: absent until the guards have answered; see `_PassageEnd`.
 
     Args:
         record: the record of the call.
@@ -94,10 +114,10 @@ class Guards:
         self._name, self._retry_id = record.next_passage(stage), self._run.retry_id
         stored = record.fields.get("guards", {}).get(self._name, {})
         self._recorded_labels: list[str] = stored.get("tries", [])
-        self._recorded_end: dict[str, Any] | None = stored.get("end")
-        failed_before_retry = (
-            self._recorded_end is not None and self._recorded_end.get("attempt", self._retry_id) != self._retry_id
-        )
+        stored_end = stored.get("end")
+        self._recorded_end = None if stored_end is None else _PassageEnd.load(stored_end)
+        # Only the end of a failure has the key ``attempt``, which is the `retry_id` of that time.
+        failed_before_retry = stored_end is not None and stored_end.get("attempt", self._retry_id) != self._retry_id
         # If the guards failed and the run was retried since, ask them again. But if the code has continued past the
         # `ctx.host`, the workflow has handled that failure, and it must be replayed.
         if failed_before_retry and not (host and host.was_passed):
@@ -135,14 +155,21 @@ class Guards:
 
         A try that follows an error of the same tool keeps the key, even if its arguments differ.
         """
-        if self._outcomes[-1:] != ["error"] or tool != self._keyed_call[0]:
+        keyed_tool, _ = self._keyed_call
+        follows_error = self._outcomes[-1:] == ["error"] and tool == keyed_tool
+        if not follows_error:
             self._keyed_call = tool, arguments
         return self.record.next_try(*self._keyed_call)
 
     @property
     def has_recorded_answer(self) -> bool:
         """Whether the record has the guards' answer, and the tries so far have had the recorded outcomes."""
-        return self._recorded_end is not None and self._recorded_end["after"][: len(self._outcomes)] == self._outcomes
+        end = self._recorded_end
+        return end is not None and end.outcomes[: len(self._outcomes)] == self._outcomes
+
+    def _answer_at(self, end: _PassageEnd) -> Any:
+        """Return the stored answer with which a passage has ended."""
+        return self._last_try_answer if end.answer is None else end.answer
 
     @property
     def latest_result(self) -> Any:
@@ -150,11 +177,9 @@ class Guards:
 
         That is the recorded answer if it applies, or else the result of the last try.
         """
-        stored_answer = (
-            self._recorded_end.get("answer", self._last_try_answer)
-            if self._recorded_end is not None and self.has_recorded_answer
-            else self._last_try_answer
-        )
+        stored_answer = self._last_try_answer
+        if self._recorded_end is not None and self.has_recorded_answer:
+            stored_answer = self._answer_at(self._recorded_end)
         return self.load(stored_answer["result"]) if stored_answer and "result" in stored_answer else None
 
     async def make_try(self, label: str, call: Callable[[], Awaitable[Any]], dump: Callable[[Any], Any]) -> Any:
@@ -166,17 +191,18 @@ class Guards:
             dump: converts the try's result to JSON data, in the same form as the method `dump`.
         """
         index = len(self._try_labels)
-        # The record lacks this try. If its answer still applies, allow no new try. Otherwise, replace the rest of the
-        # record.
-        if self._recorded_labels[index : index + 1] != [label]:
+        is_recorded = index < len(self._recorded_labels) and self._recorded_labels[index] == label
+        if not is_recorded:
+            # If the recorded answer still applies, allow no new try. Otherwise, replace the rest of the record.
             if self.has_recorded_answer:
                 raise _NotAgain
-            self._recorded_labels, self._recorded_end = [*self._try_labels, label], None
+            self._recorded_labels = [*self._try_labels, label]
+            self._recorded_end = None
             self._write_fields()  # The record is saved next with the try's verdict or idempotency key.
         self._try_labels.append(label)
         self._last_try_answer = None
         # The try may wait for an approval, so let the run be parked meanwhile.
-        self._delay_parking(False)
+        self._allow_parking()
         try:
             result = await call()
         except Exception as error:
@@ -184,7 +210,7 @@ class Guards:
             self._outcomes.append("error")
             raise
         finally:
-            self._delay_parking(True)
+            self._delay_parking()
         digest = ""
         with suppress(*_UNSTORABLE_ERRORS):
             text = encode({"result": dump(result)})
@@ -195,22 +221,26 @@ class Guards:
 
     async def run(self, guards: Callable[[], Awaitable[Any]]) -> Any:
         """Run the guards, and return or raise their answer. An answer from an earlier pass takes precedence."""
-        self._delay_parking(True)
+        self._delay_parking()
         try:
             return await self._run_and_reconcile(guards)
         finally:
-            self._delay_parking(False)
+            self._allow_parking()
 
-    def _delay_parking(self, is_held: bool) -> None:
-        """Begin or end a delay of parking. There is no delay if the answer is already stored.
+    def _delay_parking(self) -> None:
+        """Begin a new delay of parking, unless the answer is already stored.
 
         Without the delay, the run could be parked for another call's approval before these guards' answer is stored.
         """
+        self._allow_parking()
+        if self._recorded_end is None and not self._run.is_gone:
+            self._end_parking_delay = self._run.delay_parking(_MAX_PARKING_DELAY_S)
+
+    def _allow_parking(self) -> None:
+        """End the current delay of parking, if there is one."""
         if self._end_parking_delay is not None:
             self._end_parking_delay()
             self._end_parking_delay = None
-        if is_held and self._recorded_end is None and not self._run.is_gone:
-            self._end_parking_delay = self._run.delay_parking(_MAX_PARKING_DELAY_S)
 
     async def _run_and_reconcile(self, guards: Callable[[], Awaitable[Any]]) -> Any:
         """Run the guards, replay the recorded tries that they have skipped, and choose the answer.
@@ -226,30 +256,22 @@ class Guards:
             if isinstance(raised, self.control_flow_errors) and not self.has_recorded_answer:
                 raise
             answer = error = raised
-        # A try can end differently after a retry of the run. The tries that once followed it then no longer count.
-        has_other_outcomes = self._recorded_end is not None and not self.has_recorded_answer
-        skipped_labels = [] if has_other_outcomes else self._recorded_labels[len(self._try_labels) :]
-        for label in skipped_labels:
-            try:
-                await self.replay(label, answer)
-            # The error of a replayed try is not lost: `make_try` keeps it in `_last_try_error`.
-            except Exception as failure:
-                if isinstance(failure, self.control_flow_errors):
-                    raise
+        has_skipped_tries = await self._replay_skipped_tries(answer)
         new_answer = self._dump_answer(answer, error)
-        if self._recorded_end is not None and self._recorded_end["after"] == self._outcomes:
-            recorded_answer = self._recorded_end.get("answer", self._last_try_answer)
-            # Loading raises `LookupError` if a deploy has renamed a class. Then use the new answer, provided that it
-            # can be stored and that the guards have skipped no try.
-            with suppress(*([LookupError] if new_answer and not skipped_labels else [])):
-                if recorded_answer != new_answer and "result" in recorded_answer:
-                    return self.load(recorded_answer["result"])
-                if recorded_answer != new_answer:
-                    error = (
-                        load_tagged(recorded_answer["error"]) if "error" in recorded_answer else self._last_try_error
-                    )
+        end = self._recorded_end
+        if end is not None and end.outcomes == self._outcomes:
+            recorded_answer = self._answer_at(end)
+            if recorded_answer != new_answer:
+                try:
+                    if "result" in recorded_answer:
+                        return self.load(recorded_answer["result"])
+                    error = self._load_error(recorded_answer)
+                except LookupError:
+                    # A deploy has renamed a class. Use the new answer, if it can stand in for the recorded one.
+                    if new_answer is None or has_skipped_tries:
+                        raise
         elif new_answer is not None:
-            if skipped_labels and self._try_labels != self._recorded_labels:
+            if has_skipped_tries and self._try_labels != self._recorded_labels:
                 warn_of_objection(self.tool)
             self._store(new_answer, is_failure=self.is_failure(answer))
         if isinstance(error, _NotAgain):
@@ -260,7 +282,22 @@ class Guards:
             raise error
         return answer
 
-    def _dump_answer(self, answer: Any, error: BaseException | None) -> dict[str, Any] | None:
+    async def _replay_skipped_tries(self, answer: Any) -> bool:
+        """Replay the recorded tries that the guards have not made in this pass, and return whether there were any."""
+        # A try can end differently after a retry of the run. The tries that once followed it then no longer count.
+        if self._recorded_end is not None and not self.has_recorded_answer:
+            return False
+        skipped_labels = self._recorded_labels[len(self._try_labels) :]
+        for label in skipped_labels:
+            try:
+                await self.replay(label, answer)
+            # The error of a replayed try is not lost: `make_try` keeps it in `_last_try_error`.
+            except Exception as failure:
+                if isinstance(failure, self.control_flow_errors):
+                    raise
+        return bool(skipped_labels)
+
+    def _dump_answer(self, answer: Any, error: BaseException | None) -> _StoredAnswer | None:
         """Return the guards' result or error as a stored answer, or None if it cannot or need not be stored."""
         if error is not None and error is self._last_try_error:
             return {"raised": True}
@@ -274,12 +311,18 @@ class Guards:
             return None
         return dict(decode(text))
 
-    def _store(self, answer: dict[str, Any], *, is_failure: bool) -> None:
+    def _load_error(self, answer: _StoredAnswer) -> BaseException | None:
+        """Return the exception that a stored answer without a result stands for."""
+        error: BaseException | None = load_tagged(answer["error"]) if "error" in answer else self._last_try_error
+        return error
+
+    def _store(self, answer: _StoredAnswer, *, is_failure: bool) -> None:
         """Record the end of the passage. The record is saved once the replay has caught up."""
-        end: dict[str, Any] = {"after": self._outcomes} | (
-            {} if answer == self._last_try_answer else {"answer": answer}
-        )
-        end |= {"attempt": self._retry_id} if is_failure else {}
+        end: dict[str, Any] = {"after": self._outcomes}
+        if answer != self._last_try_answer:
+            end["answer"] = answer
+        if is_failure:
+            end["attempt"] = self._retry_id
         self._recorded_labels = self._try_labels
         self._write_fields(end=end)
         self.record.update_after_replay()

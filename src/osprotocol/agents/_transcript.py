@@ -80,10 +80,13 @@ class Draft:
 
     def set_content(self, message: StreamedMessage) -> None:
         """Set the draft's content to a message, without sending anything."""
-        self.pieces, self.calls = (
-            [message.text],
-            [(call, call_part(*call)) for call in message.calls if self.has_events],
-        )
+        self.calls = [(call, call_part(*call)) for call in message.calls if self.has_events]
+        self.pieces = [message.text]
+
+    @property
+    def awaits_results(self) -> bool:
+        """Whether the draft has a call whose result has not been streamed."""
+        return len(self.answered_indexes) < len(self.calls)
 
     @property
     def text(self) -> str:
@@ -97,7 +100,7 @@ class Draft:
 
     def parts(self, *, with_text: bool = True) -> list[bytes]:
         """Return the encoded parts of the whole draft: its text, unless `with_text` is false, and then its calls."""
-        text = self.text * with_text
+        text = self.text if with_text else ""
         pieces = [
             encode_part(text[start : start + _MAX_PART_CHARACTERS])
             for start in range(0, len(text), _MAX_PART_CHARACTERS)
@@ -133,7 +136,8 @@ class Transcript:
             ref: the name and key for the draft's parts. Needed only outside a step.
             into: the list to append the draft to. Default: `unsettled`.
         """
-        draft, drafts = Draft(self.stream, ref), self.unsettled if into is None else into
+        draft = Draft(self.stream, ref)
+        drafts = self.unsettled if into is None else into
         same_ref_drafts = self._drafts_by_ref.setdefault(draft.ref, [])
         # This is a new try of the step, and readers have discarded the parts of the earlier try.
         if same_ref_drafts and same_ref_drafts[-1].step is not draft.step:
@@ -163,28 +167,30 @@ class Transcript:
 
         With `is_sent`, an earlier pass has already streamed the message, and only the draft's state is updated.
         """
-        old_text, old_calls, is_shown = draft.text, draft.calls, draft.shows(message)
+        sent = StreamedMessage(draft.text, [call for call, _ in draft.calls])
+        is_shown = draft.shows(message)
         draft.set_content(message)
         self._call_ids.update(call.id for call in message.calls)
-        if len(draft.answered_indexes) < len(draft.calls) and draft not in self._awaiting_results:
+        if draft.awaits_results and draft not in self._awaiting_results:
             self._awaiting_results.append(draft)
         if is_sent or is_shown:
             return
-        # Nothing has to be withdrawn if readers have no calls, and either no text or exactly the final text.
-        can_append = not old_calls and old_text in ("", message.text)
         if draft.is_running:
-            if not can_append:
-                draft.withdraw()
-            for part in draft.parts(with_text=not (can_append and old_text)):
-                draft.send(part)
+            _correct_in_step(draft, sent)
         elif _is_first_time_here():
-            # Outside the step, a single draft cannot be withdrawn. Send all drafts of the ref again, and replace the
-            # earlier parts unless the step is known to have sent none.
-            parts = [part for sibling in self._drafts_by_ref[draft.ref] for part in sibling.parts()]
-            is_first_output = (
-                draft.step is not None and not (old_text or old_calls) and len(self._drafts_by_ref[draft.ref]) == 1
-            )
-            send_final(*draft.ref, parts, replaces=not is_first_output)
+            self._correct_after_step(draft, sent)
+
+    def _correct_after_step(self, draft: Draft, sent: StreamedMessage) -> None:
+        """Stream a draft's new content from outside its step, given the message that was `sent` for it so far.
+
+        From there, a single draft cannot be withdrawn. So all drafts of the ref are sent again, and replace the earlier
+        parts unless the step is known to have sent none.
+        """
+        siblings = self._drafts_by_ref[draft.ref]
+        parts = [part for sibling in siblings for part in sibling.parts()]
+        was_executed = draft.step is not None  # Only then is it known what the step has sent.
+        is_first_output = was_executed and len(siblings) == 1 and not sent.text and not sent.calls
+        send_final(*draft.ref, parts, replaces=not is_first_output)
 
     def settle(self, message: StreamedMessage | None) -> None:
         """Finalize the `unsettled` drafts: the last shows the conversation's message, and the others are withdrawn.
@@ -203,8 +209,8 @@ class Transcript:
     def skip_result(self, id: str | None) -> None:
         """Mark the result of the call with this id as sent. Release 0.3.0 sent results from the tool's own step."""
         if (match := self._find_unanswered(id)) is not None:
-            # The match is a draft and the call's index in it.
-            match[0].answered_indexes.add(match[1])
+            draft, index = match
+            draft.answered_indexes.add(index)
 
     def send_results(self, results: Iterable[tuple[str | None, Any]]) -> None:
         """Stream the results that readers lack, given pairs of a call id and a result. Other pairs are ignored."""
@@ -213,34 +219,35 @@ class Transcript:
                 continue
             draft, index = match
             draft.answered_indexes.add(index)
-            call = draft.calls[index][0]
-            part, name = result_part(call.id, call.tool, result), f"{self.agent}.{call.tool}".removeprefix(".")
+            call, _ = draft.calls[index]
+            part = result_part(call.id, call.tool, result)
             if draft.is_running:
                 draft.send(part)
             elif _is_first_time_here():
                 # The result gets its own key, so that it remains if the next model request fails.
-                send_final(step_name(name), f"{draft.ref[1]}/{index + 1}", [part])
-        self._awaiting_results = [
-            open_draft
-            for open_draft in self._awaiting_results
-            if len(open_draft.answered_indexes) < len(open_draft.calls)
-        ]
+                name = f"{self.agent}.{call.tool}".removeprefix(".")
+                _, draft_key = draft.ref
+                send_final(step_name(name), f"{draft_key}/{index + 1}", [part])
+        self._awaiting_results = [draft for draft in self._awaiting_results if draft.awaits_results]
 
     def _find_unanswered(self, call_id: str | None) -> tuple[Draft, int] | None:
         """Return the newest draft that has an unanswered call with this id, and the call's index; or None."""
-        candidates = (
-            (draft, index, call)
-            for draft in reversed(self._awaiting_results)
-            for index, (call, _) in enumerate(draft.calls)
-        )
-        return next(
-            (
-                (draft, index)
-                for draft, index, call in candidates
-                if call.id == call_id and index not in draft.answered_indexes
-            ),
-            None,
-        )
+        for draft in reversed(self._awaiting_results):
+            for index, (call, _) in enumerate(draft.calls):
+                if call.id == call_id and index not in draft.answered_indexes:
+                    return draft, index
+        return None
+
+
+def _correct_in_step(draft: Draft, sent: StreamedMessage) -> None:
+    """Stream a draft's new content from inside its step, given the message that was `sent` for it so far."""
+    # Nothing has to be withdrawn if readers have no calls, and either no text or exactly the final text.
+    can_append = not sent.calls and sent.text in ("", draft.text)
+    if not can_append:
+        draft.withdraw()
+    readers_have_text = can_append and bool(sent.text)
+    for part in draft.parts(with_text=not readers_have_text):
+        draft.send(part)
 
 
 def _is_first_time_here() -> bool:

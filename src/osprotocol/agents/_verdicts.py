@@ -11,6 +11,7 @@ An adapter creates a `CallVerdict` for each call, and `_apply` in `agents/consen
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
@@ -45,19 +46,20 @@ class CallHistory(NamedTuple):
     @property
     def has_begun(self) -> bool:
         """Whether an earlier pass has started the tool for this call."""
-        return bool(self.execution) and _sort_key(self.execution) <= _sort_key(self.next_turn)
+        return bool(self.execution) and _earliest(self.execution) <= _earliest(self.next_turn)
 
     @property
     def is_too_late_to_stop(self) -> bool:
         """Whether it is too late to stop the call, because it has begun or the run has moved on."""
-        # The last condition means that the journal has a next model request, which no retry has set aside.
-        return self.is_passed or self.has_begun or not _sort_key(self.next_turn)[0]
+        if self.is_passed or self.has_begun:
+            return True
+        return any(not record.is_set_aside for record in self.next_turn)
 
     @property
     def questions(self) -> list[PastOperation]:
         """The approval records that may belong to this call: those not later than its execution and the next turn."""
-        until = min(_sort_key(self.execution), _sort_key(self.next_turn))
-        return [record for record in self.consent if _is_question(record) and _sort_key([record]) <= until]
+        until = min(_earliest(self.execution), _earliest(self.next_turn))
+        return [record for record in self.consent if _is_question(record) and _earliest([record]) <= until]
 
     def question_about(self, tool: str, arguments: dict[str, Any]) -> Ask | None:
         """Return the `Ask` under which an approval was requested for exactly this call, or None if none was.
@@ -82,12 +84,17 @@ def _is_question(record: PastOperation) -> bool:
     return (record.kind, record.name) in _APPROVAL_OPERATIONS
 
 
-def _sort_key(records: Sequence[PastOperation]) -> tuple[bool, float]:
-    """Return a sort key for the earliest of some records: (is set aside, event number).
+class _JournalOrder(NamedTuple):
+    """Where a record sorts. The records that a retry of the run has *set aside* follow all those that it has kept."""
 
-    Records that a retry has set aside sort after those that it has kept. An empty sequence sorts last.
-    """
-    return min(((record.is_set_aside, record.event_number) for record in records), default=(True, float("inf")))
+    is_set_aside: bool
+    event_number: float
+
+
+def _earliest(records: Sequence[PastOperation]) -> _JournalOrder:
+    """Return where the earliest of some records sorts. An empty sequence sorts last."""
+    orders = (_JournalOrder(record.is_set_aside, record.event_number) for record in records)
+    return min(orders, default=_JournalOrder(is_set_aside=True, event_number=math.inf))
 
 
 class CallVerdict:
@@ -125,8 +132,13 @@ class CallVerdict:
         history: Callable[[dict[str, Any]], CallHistory] | None = None,
         record: CallRecord | None = None,
     ) -> None:
-        self.tool, self.arguments, self.rule, self.is_from_old_release = tool, arguments, current, False
-        self._policy, self._current_rule, self._find_history = policy, current, history or self._history_at_position
+        self.tool = tool
+        self.arguments = arguments
+        self.rule = current
+        self.is_from_old_release = False
+        self._policy = policy
+        self._current_rule = current
+        self._find_history = history or self._history_at_position
         self._stored: dict[str, Any] = {}
         """The verdict in its stored form. Empty if none has been stored yet."""
         self._is_inferred = False
@@ -137,11 +149,16 @@ class CallVerdict:
         if self._run is None:
             return
         self._look_ahead = self._run.lookahead()
+        self._form: str | None = None
+        """The key of the verdict in the record's field ``verdicts``; None if the record holds only the verdict."""
         # An existing standalone verdict takes precedence. Release 0.3.0 stored all verdicts that way.
-        self._record = standalone_record if record is None or standalone_record.fields else record
-        # None means that the record's fields are the verdict itself.
-        self._form = None if self._record is standalone_record else digest_of_arguments(tool, arguments)
-        self._stored = dict(standalone_record.fields or self._record.fields.get("verdicts", {}).get(self._form, {}))
+        if record is None or standalone_record.fields:
+            self._record = standalone_record
+            self._stored = dict(standalone_record.fields)
+        else:
+            self._record = record
+            self._form = digest_of_arguments(tool, arguments)
+            self._stored = dict(record.fields.get("verdicts", {}).get(self._form, {}))
         self.rule = self._replay_rule() if self._stored else self._infer_rule()
         self.record()
 
@@ -151,16 +168,19 @@ class CallVerdict:
         A stored `Deny` always stands. A stored `Allow` or `Ask` gives way to a current `Ask` or `Deny`, but only if no
         approval has been requested for the call and it is not too late to stop it.
         """
-        ask, self._is_inferred = self._stored.get("ask"), self._stored.get("inferred", False)
+        ask = self._stored.get("ask")
+        self._is_inferred = self._stored.get("inferred", False)
         if ask is None and "deny" in self._stored:
             return Deny(self._stored["deny"])
-        rule = Allow() if ask is None else Ask(**ask | {"config": ApprovalConfig.from_json(encode(ask["config"]))})
+        rule = Allow() if ask is None else _load_ask(ask)
         if rule == self._current_rule and not self._is_inferred:
             return rule
         history = self._find_history(self.arguments)
         if isinstance(rule, Ask) and history.question_about(self.tool, self.arguments):
             return rule
-        return rule if isinstance(self._current_rule, Allow) or history.is_too_late_to_stop else self._current_rule
+        if isinstance(self._current_rule, Allow) or history.is_too_late_to_stop:
+            return rule
+        return self._current_rule
 
     def _infer_rule(self) -> Allow | Ask | Deny:
         """Return the rule for a call without a stored verdict.
@@ -168,7 +188,6 @@ class CallVerdict:
         For a new call, that is the current rule. If an earlier pass has handled the call, it is the rule that the
         journal shows to have been applied.
         """
-        assert self._run is not None
         history, current = self._find_history(self.arguments), self._current_rule
         if (asked := history.question_about(self.tool, self.arguments)) is not None:
             self._is_inferred = True
@@ -176,27 +195,10 @@ class CallVerdict:
                 question.kind == "request" and question.has_outcome for question in history.questions
             )
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
-        # Old releases only: 0.3.0 did not record that a guard (middleware or a guardrail) blocked a call. If it
-        # continued past this call without executing it, the call may have been blocked, so ask a person.
-        is_about_to_run = isinstance(current, Allow) and self._form and not history.is_too_late_to_stop
-        if is_about_to_run and self._run.was_passed_by_old_release():
-            return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
-        if history.is_too_late_to_stop and (literal := self._rule_before_patterns()) is not None:
-            return literal
-        return Allow() if history.has_begun and not history.questions else current
-
-    def _rule_before_patterns(self) -> Allow | Deny | None:
-        """Old releases only: return the `Allow` or `Deny` that a release up to 0.2.0 applied to the call.
-
-        Those releases knew only exact names and ``*``, and these two rules left no trace in the journal. Return None
-        unless such a release may have executed the run and a pattern gives the call a different rule today.
-        """
-        assert self._run is not None
-        if callable(self._policy) or not self._run.may_lack_verdicts:
-            return None
-        literal = self._policy.get(self.tool, self._policy.get("*"))
-        is_overruled = literal != rule_for(self._policy, self.tool, self.arguments)
-        return literal if is_overruled and isinstance(literal, Allow | Deny) else None
+        if (old_rule := self._rule_after_upgrade(history)) is not None:
+            return old_rule
+        ran_without_approval = history.has_begun and not history.questions
+        return Allow() if ran_without_approval else current
 
     def _history_at_position(self, arguments: dict[str, Any]) -> CallHistory:
         """Return the call's history from the records at the caller's position.
@@ -253,8 +255,7 @@ class CallVerdict:
         rule = self.rule
         self._stored["tool"] = self.tool
         if isinstance(rule, Ask):
-            ask = {"config": rule.config.to_wire(), "message": rule.message, "rest_of_run": rule.rest_of_run}
-            self._stored |= {"ask": ask, "inferred": self._is_inferred}
+            self._stored |= {"ask": _dump_ask(rule), "inferred": self._is_inferred}
         elif isinstance(rule, Deny):
             self._stored = {"tool": self.tool, "deny": rule.reason}
         if self._form is None:
@@ -262,6 +263,39 @@ class CallVerdict:
             self._record.update(**self._stored)
         else:
             self._record.update(verdicts=self._record.fields.get("verdicts", {}) | {self._form: dict(self._stored)})
+
+    def _rule_after_upgrade(self, history: CallHistory) -> Allow | Ask | Deny | None:
+        """Old releases only: return the rule for a call that such a release has handled without a trace, or None."""
+        assert self._run is not None
+        if history.is_too_late_to_stop:
+            return self._rule_before_patterns()
+        # Release 0.3.0 did not record that a guard (middleware or a guardrail) blocked a call. If it continued past
+        # this call without executing it, the call may have been blocked, so ask a person.
+        if isinstance(self._current_rule, Allow) and self._form and self._run.was_passed_by_old_release():
+            return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
+        return None
+
+    def _rule_before_patterns(self) -> Allow | Deny | None:
+        """Old releases only: return the `Allow` or `Deny` that a release up to 0.2.0 applied to the call.
+
+        Those releases knew only exact names and ``*``, and these two rules left no trace in the journal. Return None
+        unless such a release may have executed the run and a pattern gives the call a different rule today.
+        """
+        assert self._run is not None
+        if callable(self._policy) or not self._run.may_lack_verdicts:
+            return None
+        literal = self._policy.get(self.tool, self._policy.get("*"))
+        is_overruled = literal != rule_for(self._policy, self.tool, self.arguments)
+        return literal if is_overruled and isinstance(literal, Allow | Deny) else None
+
+
+def _dump_ask(rule: Ask) -> dict[str, Any]:
+    return {"config": rule.config.to_wire(), "message": rule.message, "rest_of_run": rule.rest_of_run}
+
+
+def _load_ask(stored: dict[str, Any]) -> Ask:
+    config = ApprovalConfig.from_json(encode(stored["config"]))
+    return Ask(**stored | {"config": config})
 
 
 def payload_of(rule: Ask, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:

@@ -22,7 +22,6 @@ require_extra("claude", "osprotocol.agents.claude")
 
 from claude_agent_sdk import ClaudeAgentOptions, Message, ResultMessage, create_sdk_mcp_server, tool
 
-from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.closures import ClosureVariables
 from osprotocol.agents._claude.session import CONTINUE_PROMPT, Part, PartCodec, Turn
 from osprotocol.agents._claude.totals import combine_results
@@ -113,9 +112,7 @@ async def run_claude(
         if deferred_call is None or not part.is_for_people:
             return combine_results([past_part.result for past_part in turn_parts])
         effective_policy = ALLOW_ALL if policy is None else policy
-        # `part.call` is the response and the call's place in it. They alone identify the record that the step used, so
-        # the tool and the arguments are left empty.
-        record = None if part.call is None else CallRecord.in_step(part.call[0], part.call[1], "", None)
+        record = part.deferred_record()
         verdict = CallVerdict(
             effective_policy,
             deferred_call.name,

@@ -132,8 +132,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     ) -> None:
         super().__init__(models=models, event_stream_handler=event_stream_handler, name=name)
         self._policy: Policy = ALLOW_ALL if policy is None else policy
-        self._settings = model or StepSettings(), tools or {}
-        """The step options for the model, and those for the tools by name."""
+        self._model_settings = model or StepSettings()
+        self._settings_by_tool = tools or {}
         self._streams = stream
 
     @property
@@ -145,7 +145,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         return CombinedCapability([Outermost(), super().for_agent(agent)])
 
     def get_durable_operation_backend(self) -> StepBackend:
-        return StepBackend(self.name, *self._settings)
+        return StepBackend(self.name, self._model_settings, self._settings_by_tool)
 
     @property
     def _approvals(self) -> Approvals:
@@ -153,9 +153,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
 
     async def wrap_run(self, ctx: RunContext[AgentDepsT], *, handler: WrapRunHandler) -> AgentRunResult[Any]:
         label = ctx.run_id or ""
-        model, tools = self._settings
         # If the agent runs inside a step, it makes no steps of its own. Fail instead of ignoring their limits.
-        for settings in (model, *tools.values()):
+        for settings in (self._model_settings, *self._settings_by_tool.values()):
             require_held_limit(f"agent {self.name!r}", settings.get("limit"))
         if workflow_context() is not None:
             # Concurrent runs may get each other's ids on replay, so look up the id that this run had in the first pass.
@@ -219,10 +218,12 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     ) -> ModelResponse:
         self._approvals.match_journal(ctx, response.tool_calls)
         run, message = run_of(ctx), said_in(response)
-        run.calls, run.results = ResponseCalls([run.label, ctx.run_step], message.calls), {}
+        run.calls = ResponseCalls([run.label, ctx.run_step], message.calls)
+        run.results = {}
         # A draft without a step was replayed, so an earlier pass has already streamed this response.
-        for draft in run.transcript.unsettled[-1:]:
-            if draft.step is None and not run.hides_tokens:
+        if run.transcript.unsettled and not run.hides_tokens:
+            draft = run.transcript.unsettled[-1]
+            if draft.step is None:
                 draft.set_content(message)
         return await super().after_model_request(ctx, request_context=request_context, response=response)
 
@@ -273,7 +274,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             if tool_def.durable is not False or not self.in_durable_context:
                 return await execute()
             # A tool with ``durable=False`` is not a step. It runs again in every pass, and may make steps of its own.
-            limit = self._settings[1].get(call.tool_name, {}).get("limit")
+            limit = self._settings_by_tool.get(call.tool_name, {}).get("limit")
             reject_limit(call.tool_name, limit, "it has durable=False")
 
             # A separate `ctx.host` keeps the tool's steps, such as those of an inner agent, apart from those of other
@@ -337,18 +338,18 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         allowed_output = await self._approvals.allowed_output(ctx, name, output_context, output)
         if ctx.partial_output or not self.in_durable_context:
             return await handler(allowed_output)
-        tool = None if output_context.tool_def is None else output_context.tool_def.name
-        settings_by_tool = self._settings[1]
-        settings = next(
-            (
-                settings_by_tool[candidate]
-                for candidate in (tool, output_context.function_name)
-                if candidate and candidate in settings_by_tool
-            ),
-            None,
-        )
-        steps, user_call = self.get_durable_operation_backend(), UserCall(name, kwargs=_arguments_in(allowed_output))
+        settings = self._settings_of_output(output_context)
+        steps = self.get_durable_operation_backend()
+        user_call = UserCall(name, kwargs=_arguments_in(allowed_output))
         return await steps.call_function(ctx, name, lambda: handler(allowed_output), settings, user_call)
+
+    def _settings_of_output(self, output_context: OutputContext) -> StepSettings | None:
+        """Return the step options under the name of an output's tool, or else of its function; None without either."""
+        tool = None if output_context.tool_def is None else output_context.tool_def.name
+        for name in (tool, output_context.function_name):
+            if name and name in self._settings_by_tool:
+                return self._settings_by_tool[name]
+        return None
 
 
 def _arguments_in(output: Any) -> Mapping[str, Any]:

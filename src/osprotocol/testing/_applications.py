@@ -65,7 +65,9 @@ class Applications:
         self._client, self._clock, self._test_thread = client, clock, test_thread
         self._process = os.getpid()
         self._id_seeds = itertools.count(1)
-        self._is_adopting = self._is_closed = False
+        self._is_adopting = False
+        """Whether `_adopted` is opening a client again, which `takes` must then accept."""
+        self._is_closed = False
         self._opening_by_loop: dict[asyncio.AbstractEventLoop, asyncio.Task[Engine]] = {}
         self._keepalive_tasks: list[asyncio.Task[None]] = []
         """The tasks that keep the clients of `_open_for_loop` open. Cancelling a task closes its client."""
@@ -98,7 +100,9 @@ class Applications:
                 the path of the test's database.
             is_default: whether the client connects to the default database.
         """
-        return os.getpid() == self._process and (path == self._client.path or (is_default and self._is_adopting))
+        if os.getpid() != self._process:
+            return False
+        return path == self._client.path or (is_default and self._is_adopting)
 
     async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
         """Open a guest for a client on the calling loop, and return the guest's engine.
@@ -122,6 +126,7 @@ class Applications:
         )
         engine: Any = await guest_client._open_engine()
         client._target = guest_client._target
+        # This must precede `_settle_calls`, whose wrappers go around the ones that are added here.
         clock.pending_starts.attach_engine(engine)
         # The guest takes over its queues from the fixture's worker, unless it executes only selected workflows or the
         # test uses Django (`clock.turns` is set). Only the fixture's worker can lend Django's connections to steps.
@@ -158,8 +163,14 @@ class Applications:
         Options can hold callbacks, which exist only in memory, and a run may execute in another engine than the one
         that started it.
         """
-        members = (self._clock.fixture_engine, *self._clock.guests)
-        return next(filter(None, (member.engine.callbacks.options_by_run.get(run_id) for member in members)), None)
+        for monitor in self._monitors():
+            if options := monitor.engine.callbacks.options_by_run.get(run_id):
+                return options
+        return None
+
+    def _monitors(self) -> tuple[EngineMonitor, ...]:
+        """Return the monitors (`_resting.py`) of all engines of the test: the fixture's, and then the guests."""
+        return self._clock.fixture_engine, *self._clock.guests
 
     # ------------------------------------------------- a request finds the runs at rest
 
@@ -167,11 +178,16 @@ class Applications:
         """Wrap an engine's methods so that they settle before they act, and with `may_block` also after a write.
 
         A loop that may be blocked must finish its steps before the test's next call of the fixture stops it.
+
+        Each wrapper calls the method that the engine had before, so the last one added runs first. A start passes
+        through `_call`, then `_start_and_settle`, then the wrappers that `PendingStarts.attach_engine` has added.
         """
         if may_block:
+            # This comes first, so that it gets a `get` which does not settle again.
             engine.start = partial(self._start_and_settle, engine.start, engine.get)
         for name in ("start", *WRITE_METHODS, *READ_METHODS):
-            setattr(engine, name, partial(self._call, getattr(engine, name), may_block and name in WRITE_METHODS))
+            settles_after = may_block and name in WRITE_METHODS
+            setattr(engine, name, partial(self._call, getattr(engine, name), settles_after))
 
     async def _call(self, method: Callable[..., Awaitable[T]], settles_after: bool, /, *args: Any, **kwargs: Any) -> T:
         """Call an engine's method. Settle before the call if needed, and after it if `settles_after` is True."""
@@ -189,7 +205,7 @@ class Applications:
     async def _start_and_settle(
         self, start: Any, get: Any, workflow: Any, data: bytes, options: Any, listener: Listener | None = None
     ) -> Any:
-        """Replace `Engine.start`: start a run and settle. `start` and `get` are the engine's original methods.
+        """Replace `Engine.start`: start a run and settle. `start` and `get` are the methods without settling.
 
         The `listener` updates the run's handle. As outside a test, it is called only after the start has returned.
         """
@@ -227,14 +243,12 @@ class Applications:
         awaited. Such a caller gets a client that is connected on its own loop, or else a new one.
         """
         engine, loop = current.current_engine(), asyncio.get_running_loop()
-        member = next(
-            (member for member in (self._clock.fixture_engine, *self._clock.guests) if member.engine is engine), None
-        )
-        if member is None or member.loop is loop:
+        owner = next((monitor for monitor in self._monitors() if monitor.engine is engine), None)
+        if owner is None or owner.loop is loop:
             return engine
         if on_this_loop := [connection for connection in current.all_connected() if connection.loop is loop]:
             return on_this_loop[-1].engine
-        is_other_application = member is not self._clock.fixture_engine and member.loop.is_running()
+        is_other_application = owner is not self._clock.fixture_engine and owner.loop.is_running()
         if is_other_application or _is_in_run():
             return engine  # the start fails, as it would outside a test
         if loop not in self._opening_by_loop:
@@ -268,13 +282,14 @@ class Applications:
             current.register(client, engine_of(client), client._target)
 
         async def restore() -> None:
-            engine, client._opened, client._target = engine_of(client), original.engine, original.target
-            # This removes the override `close_both`, which handles an application that closes its client during the
-            # test.
-            del client.close
+            guest_engine = engine_of(client)
+            client._opened = original.engine
+            client._target = original.target
+            del client.close  # This removes the override `close_both`.
             current.register(client, original.engine, original.target)
-            await engine.close()
+            await guest_engine.close()
 
+        # This replaces `Client.close`, in case the application closes its client during the test.
         async def close_both() -> None:
             await restore()
             await client.close()

@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from osprotocol._engine.runs import overflow
 from osprotocol._engine.runs.admission import SIDE_QUEUE_SUFFIX
@@ -37,6 +37,7 @@ from osprotocol.testing._engine_calls import READ_METHODS, WRITE_METHODS, post
 T = TypeVar("T")
 
 _POLL_S = 0.005
+"""How often `PendingStarts.watch` asks whether the transactions have committed."""
 _ACTIVE_RUNS = """
 SELECT key, id, workflow, placed_at IS NULL FROM runs WHERE line = ?1 AND ended_at IS NULL
 AND iif(placed_at IS NULL, wake_at IS NULL OR wake_at <= ?2, cancel = 'none') ORDER BY 4, created_at, key
@@ -52,6 +53,15 @@ SELECT (SELECT count(*) FROM runs WHERE line IN (?1, ?2) AND placed_at > ?3)
 """
 """Counts the runs, also deleted ones, that got a slot in the queue ?1 or its side queue ?2 after the time ?3."""
 _log = logging.getLogger("osprotocol")
+
+
+class _ActiveRun(NamedTuple):
+    """A row of `_ACTIVE_RUNS`."""
+
+    key: int
+    id: str
+    workflow: str
+    is_queued: bool
 
 
 @dataclass(eq=False)
@@ -89,14 +99,18 @@ class PendingStarts:
         self._clock = clock
         self._transactions = CallerTransactions()
         self._pending: list[_PendingStart] = []
-        self._keys = itertools.count(-1, -1)
+        self._placeholder_keys = itertools.count(-1, -1)
         self._lock_by_engine: dict[object, asyncio.Lock] = {}
         self._followers_by_id: dict[str, list[Callable[[], None]]] = {}
         self._error_by_id: dict[str, OSProtocolError] = {}
         self._wake_watcher: Callable[[], None] = lambda: None
 
     def attach_engine(self, engine: Any) -> None:
-        """Make an engine accept ``connection=``, and wrap its methods to store the committed starts first."""
+        """Make an engine accept ``connection=``, and wrap its methods to store the committed starts first.
+
+        Each wrapper calls the method that the engine had before, so the last one added runs first: `_call`, then
+        `_start` or `_get`, then the engine's own method. `_start` is added first, so it gets the unwrapped `get`.
+        """
         engine.store.pending_starts = _StoreDelegate(self, engine)
         self._lock_by_engine[engine] = asyncio.Lock()
         engine.start = partial(self._start, engine, _method_of(engine, "start"), _method_of(engine, "get"))
@@ -112,6 +126,7 @@ class PendingStarts:
     # ------------------------------------------------------------------ calls of an engine
 
     async def _call(self, engine: Any, method: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> T:
+        """Wrap any method of an engine: store the committed starts first, so that the call finds their runs."""
         await self.store_committed(engine)
         return await method(*args, **kwargs)
 
@@ -170,7 +185,7 @@ class PendingStarts:
             # are held, and the first to commit creates the run. `decide` only computes a state, and stores nothing.
             if other.transaction.identity == transaction.identity or other.start.input_digest != start.input_digest:
                 return decide(None, other.start, self._clock.now()).state, False
-        start = start._replace(key=next(self._keys))
+        start = start._replace(key=next(self._placeholder_keys))
         self._hold(_PendingStart(start, transaction))
         return decide(None, start, self._clock.now()).state, True
 
@@ -182,7 +197,7 @@ class PendingStarts:
         if start.idempotency_key is not None:
             start = start._replace(id=derived_id(start.workflow, start.idempotency_key))
         transaction = self._transactions.find_blocking(connection)
-        self._hold(_PendingStart(start._replace(key=next(self._keys)), transaction, store))
+        self._hold(_PendingStart(start._replace(key=next(self._placeholder_keys)), transaction, store))
         return start.id
 
     def _hold(self, pending: _PendingStart) -> None:
@@ -217,7 +232,9 @@ class PendingStarts:
     @property
     def is_idle(self) -> bool:
         """Whether `watch` has nothing to store. While False, the clock neither jumps nor counts runs as resting."""
-        return not (self._pending and self.may_store(0.0) and self._committed())
+        if not self._pending or not self.may_store(0.0):
+            return True
+        return not self._committed()
 
     def _committed(self) -> list[_PendingStart]:
         """Return the held starts whose transactions have committed, oldest first."""
@@ -246,8 +263,11 @@ class PendingStarts:
             await asyncio.sleep(_POLL_S)
             # Query the transactions even if nothing may be stored yet: once a transaction has ended, the test may drop
             # its database.
-            waited_s = waited_s + _POLL_S if self._committed() else 0.0
-            if waited_s and self.may_store(waited_s):
+            if not self._committed():
+                waited_s = 0.0
+                continue
+            waited_s += _POLL_S
+            if self.may_store(waited_s):
                 await self.store_committed(engine)
                 waited_s = 0.0
 
@@ -309,20 +329,21 @@ class _StoreDelegate:
         This must decide as the query ``joined`` does on PostgreSQL, which also sees the uncommitted runs of the
         caller's own transaction.
         """
-        identity, now = (await self._starts.find_transaction(connection)).identity, self._engine.clock.now()
+        transaction = await self._starts.find_transaction(connection)
+        now = self._engine.clock.now()
         rows = self._engine.store.loop_reader.rows
-        active = rows(_ACTIVE_RUNS, (start.line, now))
+        active = [_ActiveRun(*row) for row in rows(_ACTIVE_RUNS, (start.line, now))]
         for pending in self._starts.in_progress(lambda held: held.line == start.line and overflow.is_due(held, now)):
-            if pending.transaction.identity == identity:
-                active.append((pending.start.key, pending.start.id, pending.start.workflow, True))
-        [(recent_starts,)] = rows(
-            _RECENT_STARTS, (start.line, f"{start.line}{SIDE_QUEUE_SUFFIX}", now - quota.per_ms * US_PER_MS)
-        )
-        queued_count = sum(is_queued for *_, is_queued in active)
+            if pending.transaction.identity == transaction.identity:
+                active.append(_ActiveRun(pending.start.key, pending.start.id, pending.start.workflow, is_queued=True))
+        window_start = now - quota.per_ms * US_PER_MS
+        [(recent_starts,)] = rows(_RECENT_STARTS, (start.line, f"{start.line}{SIDE_QUEUE_SUFFIX}", window_start))
+        queued_count = sum(run.is_queued for run in active)
         is_full = quota.runs is not None and len(active) >= quota.runs
         is_rate_exhausted = quota.starts is not None and queued_count + recent_starts >= quota.starts
-        same_workflow = [(key, run_id) for key, run_id, workflow, _ in active if workflow == start.workflow]
-        return same_workflow[0] if same_workflow and (is_full or is_rate_exhausted) else None
+        if not (is_full or is_rate_exhausted):
+            return None
+        return next(((run.key, run.id) for run in active if run.workflow == start.workflow), None)
 
 
 def _store_runs(committed: list[_PendingStart], transaction: Transaction) -> list[_PendingStart]:

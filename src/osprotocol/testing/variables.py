@@ -13,15 +13,16 @@ from __future__ import annotations
 
 import builtins
 import inspect
+import operator
 import os
 import sys
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from types import BuiltinMethodType, CellType, CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.testing.bytecode import code_of, imports_of, names_in, uses_of
@@ -69,11 +70,16 @@ class Variable:
         A change inside an item does not count, because a mutable item is a variable of its own.
         """
         current = self.content()
-        return len(current) != len(before) or any(
-            item is not earlier_item
-            and (item is _UNSET or earlier_item is _UNSET or leaves_of(item) != leaves_of(earlier_item))
-            for item, earlier_item in zip(current, before, strict=True)
-        )
+        return len(current) != len(before) or not all(map(_is_equivalent, current, before))
+
+
+def _is_equivalent(value: Any, earlier: Any) -> bool:
+    """Return whether two members of a variable's content are the same object, or have the same leaves (`leaves.py`)."""
+    if value is earlier:
+        return True
+    if value is _UNSET or earlier is _UNSET:
+        return False
+    return leaves_of(value) == leaves_of(earlier)
 
 
 class Variables:
@@ -142,8 +148,11 @@ class Variables:
 
     def _reader_of(self, variable: Variable) -> str | None:
         """Return a place where a step, other than the variable's only writer, reads it; None if there is none."""
-        steps = ((code, place) for code, place in variable.users.items() if code not in self._workflows)
-        return next((place for code, place in steps if place and set(variable.writers) != {code}), None)
+        for code, place in variable.users.items():
+            is_only_writer = set(variable.writers) == {code}
+            if place and code not in self._workflows and not is_only_writer:
+                return place
+        return None
 
     def describe(self, variables: Sequence[Variable], *, in_workflow: bool) -> str:
         """Return an error text that says which step changes each variable and where it is read, with advice.
@@ -152,10 +161,12 @@ class Variables:
         """
         sentences: dict[str, None] = {}
         for variable in variables:
-            places = (
-                [variable.users.get(code) for code in self._workflows] if in_workflow else [self._reader_of(variable)]
-            )
-            writer, place = next(iter(variable.writers.values())), next(filter(None, places))
+            place: str | None
+            if in_workflow:
+                place = next(filter(None, (variable.users.get(code) for code in self._workflows)))
+            else:
+                place = self._reader_of(variable)
+            writer = next(iter(variable.writers.values()))
             sentences[f"step {writer} changes {variable.name!r}, and {place} reads it"] = None
         advice = "A crash loses it: return the value from the step, and pass it on as an argument."
         return f"State is passed through a global variable: {'; '.join(sentences)}. {advice}"
@@ -163,28 +174,37 @@ class Variables:
     def _find_variables(self, function: Callable[..., Any]) -> dict[Variable, None]:
         """Search for the variables that a function can reach, and return all that have been found for it so far."""
         code = code_of(function)
-        reachable, seen = (
-            self._variables_by_function.setdefault(code, {}),
-            self._visited_by_function.setdefault(code, {}),
-        )
-        walk = _VariableSearch(self._variable_by_key, code, reachable, seen, code not in self._workflows)
-        walk.search(function)
-        return walk.reachable
+        reachable = self._variables_by_function.setdefault(code, {})
+        seen = self._visited_by_function.setdefault(code, {})
+        search = _VariableSearch(self._variable_by_key, code, reachable, seen, enters_steps=code not in self._workflows)
+        search.search(function)
+        return reachable
+
+
+class _Access(NamedTuple):
+    """How the user's code reaches an object.
+
+    Attributes:
+        name: what to call the object in messages.
+        place: where the code reads the name that led to the object; None if the code only changes it.
+        mentioned: all names that this code mentions. Only these attributes of a module or class are followed.
+    """
+
+    name: str
+    place: str | None
+    mentioned: frozenset[str]
+
+    def named(self, name: str) -> _Access:
+        """Return the same access for an object with another name, such as an attribute."""
+        return self._replace(name=name)
 
 
 class _VariableSearch:
     """A breadth-first search for the variables that one function can reach through the user's code.
 
-    Each entry of the queue `_pending` is a tuple whose parts the methods pass on under these names:
-
-    - `value`: the object to visit.
-    - `name`: what to call the object in messages.
-    - `place`: where the code reads the name that led to the object; None if the code only changes it.
-    - `names`: all names that this code mentions. Only these attributes of a module or class are followed.
-
     Args:
         variable_by_key: all variables found so far, for any function. The search adds to it.
-        user: the code of the function.
+        function_code: the code of the function.
         reachable: the variables that this function can reach. The search adds to it.
         seen: what earlier searches for this function have visited. The search adds to it.
         enters_steps: whether to follow functions decorated with `@step`. False for a workflow, because what its steps
@@ -194,59 +214,68 @@ class _VariableSearch:
     def __init__(
         self,
         variable_by_key: dict[tuple[int, str], Variable],
-        user: CodeType | None,
+        function_code: CodeType | None,
         reachable: dict[Variable, None],
         seen: dict[tuple[Any, ...], Any],
+        *,
         enters_steps: bool,
     ) -> None:
         self._enters_steps = enters_steps
         self._variable_by_key = variable_by_key
-        self._function_code = user
-        self.reachable = reachable
+        self._function_code = function_code
+        self._reachable = reachable
         self._seen = seen
-        self._pending: deque[tuple[Any, str, str | None, frozenset[str]]] = deque()
+        self._pending: deque[tuple[Any, _Access]] = deque()
 
     def search(self, function: Any) -> None:
         """Run the search from `function` until the queue is empty or the limit of variables is reached."""
         code = code_of(function)
-        place = None if code is None else f"{code.co_filename}:{code.co_firstlineno}"
-        names = frozenset(("__call__", *(() if code is None else uses_of(code)[1])))
-        self._pending.append((function, "self", place, names))
+        place = None
+        mentioned = frozenset(["__call__"])
+        if code is not None:
+            place = f"{code.co_filename}:{code.co_firstlineno}"
+            _, names_in_code = uses_of(code)
+            mentioned = mentioned.union(names_in_code)
+        self._queue([function], _Access("self", place, mentioned))
         while self._pending and len(self._variable_by_key) < _MAX_VARIABLES:
-            value, name, place, names = self._pending.popleft()
+            value, access = self._pending.popleft()
             # An object is visited once as read and once as only changed. Modules and classes are visited every time,
             # because other code may mention other attributes.
-            key = id(value), place is None
-            if kind_of(value) != "atom" and (key not in self._seen or issubclass(type(value), ModuleType | type)):
+            key = id(value), access.place is None
+            needs_visit = key not in self._seen or issubclass(type(value), ModuleType | type)
+            if kind_of(value) != "atom" and needs_visit:
                 self._seen[key] = value
-                self._visit(value, name, place, names)
+                self._visit(value, access)
 
-    def _visit(self, value: Any, name: str, place: str | None, names: frozenset[str]) -> None:
+    def _queue(self, values: Iterable[Any], access: _Access) -> None:
+        self._pending += ((value, access) for value in values)
+
+    def _visit(self, value: Any, access: _Access) -> None:
         """Record `value` if it is a mutable container, and queue the objects that it leads to."""
         value_type = type(value)
         if value_type is FunctionType:
             self._visit_function(value)
         elif value_type in (MethodType, BuiltinMethodType):
-            self._pending += ((part, name, place, names) for part in (getattr(value, "__func__", None), value.__self__))
+            self._queue([getattr(value, "__func__", None), value.__self__], access)
         elif issubclass(value_type, partial):
-            self._pending += ((part, name, place, names) for part in (value.func, value.args, value.keywords))
+            self._queue([value.func, value.args, value.keywords], access)
         elif issubclass(value_type, ModuleType | type):
-            self._visit_namespace(value, place, names)
+            self._visit_namespace(value, access)
         elif issubclass(value_type, dict | list | set | deque):
             if len(value) <= _MAX_ITEMS:
-                self._add_variable(
-                    value, "", name, place, names, partial(_items_of, value), partial(_fill_container, value)
-                )
+                self._add_container(value, access)
         elif issubclass(value_type, tuple):
-            self._pending += ((part, name, place, names) for part in value[:_MAX_VARIABLES])
+            self._queue(value[:_MAX_VARIABLES], access)
         elif issubclass(value_type, SimpleNamespace) or _is_user_defined(value_type):
-            self._pending.append((value_type, name, place, names | {"__call__"}))
-            self._pending.append((getattr(value, "__dict__", None), name, place, names))
-            for slot in (
-                member for base in value_type.__mro__ if _is_user_defined(base) for member in vars(base).values()
-            ):
-                if inspect.ismemberdescriptor(slot):
-                    self._add_attribute(value, slot.__name__, f"{name}.{slot.__name__}", place, names)
+            self._visit_instance(value, access)
+
+    def _visit_instance(self, instance: Any, access: _Access) -> None:
+        """Queue the class and the attributes of an object of the user's, and record its slots."""
+        self._queue([type(instance)], access._replace(mentioned=access.mentioned | {"__call__"}))
+        self._queue([getattr(instance, "__dict__", None)], access)
+        for base in filter(_is_user_defined, type(instance).__mro__):
+            for slot in filter(inspect.ismemberdescriptor, vars(base).values()):
+                self._add_attribute(instance, slot.__name__, access.named(f"{access.name}.{slot.__name__}"))
 
     def _visit_function(self, function: FunctionType) -> None:
         """Record the globals and closure cells that a user's function mentions, and queue what it imports."""
@@ -254,57 +283,54 @@ class _VariableSearch:
         # Library code is not searched, but it may be a decorator's wrapper around a function of the user.
         if owner_of(code.co_filename) != "user":
             if self._enters_steps or "__osp_step__" not in vars(function):
-                self._pending.append((vars(function).get("__wrapped__"), "", None, frozenset()))
+                self._queue([vars(function).get("__wrapped__")], _Access(name="", place=None, mentioned=frozenset()))
             return
-        uses, names = uses_of(code)
+        uses, mentioned = uses_of(code)
         cells = dict(zip(code.co_freevars, function.__closure__ or (), strict=True))
         for name, is_global, place in uses:
-            if is_global and (name in function.__globals__ or name not in vars(builtins)):
-                self._add_global(function.__globals__, name, name, place, names)
-            elif not is_global and name in cells:
+            access = _Access(name, place, mentioned)
+            if is_global:
+                is_builtin = name not in function.__globals__ and name in vars(builtins)
+                if not is_builtin:
+                    self._add_global(function.__globals__, name, access)
+            elif name in cells:
                 cell = cells[name]
-                self._add_variable(
-                    cell, "", name, place, names, partial(_cell_content, cell), partial(_fill_cell, cell)
-                )
+                self._add_variable(cell, "", access, partial(_cell_content, cell), partial(_fill_cell, cell))
         definition_place = f"{code.co_filename}:{code.co_firstlineno}"
-        self._pending += ((sys.modules.get(name), name, definition_place, names) for name in imports_of(code))
+        for name in imports_of(code):
+            self._queue([sys.modules.get(name)], _Access(name, definition_place, mentioned))
 
-    def _visit_namespace(self, owner: Any, place: str | None, names: frozenset[str]) -> None:
-        """Record the attributes of a user's module or class that are in `names`, and queue its methods among them.
+    def _visit_namespace(self, owner: Any, access: _Access) -> None:
+        """Record the mentioned attributes of a user's module or class, and queue its methods among them.
 
         `os.environ` is the only state outside the user's code that is tracked.
         """
-        if owner is os and names & {"environ", "getenv"}:
-            self._add_variable(
-                os.environ,
-                "",
-                "os.environ",
-                place,
-                names,
-                partial(_items_of, os.environ),
-                partial(_fill_container, os.environ),
-            )
-        for base in filter(_is_user_defined, owner.__mro__ if isinstance(owner, type) else (owner,)):
-            for name in sorted(names | {"__init__", "__post_init__"}):
+        if owner is os and access.mentioned & {"environ", "getenv"}:
+            self._add_container(os.environ, access.named("os.environ"))
+        bases = owner.__mro__ if isinstance(owner, type) else (owner,)
+        for base in filter(_is_user_defined, bases):
+            for name in sorted(access.mentioned | {"__init__", "__post_init__"}):
                 value = vars(base).get(name, _UNSET)
-                if value is _UNSET or (id(base), name, place is None) in self._seen:
+                key = id(base), name, access.place is None
+                if value is _UNSET or key in self._seen:
                     continue
-                self._seen[id(base), name, place is None] = base
+                self._seen[key] = base
                 if isinstance(base, ModuleType):
-                    self._add_global(vars(base), name, f"{base.__name__}.{name}", place, names)
-                # For a method or property, search its function, and then the class again for the names that the
-                # function uses.
+                    self._add_global(vars(base), name, access.named(f"{base.__name__}.{name}"))
                 elif hasattr(type(value), "__get__"):
-                    self._pending.append(
-                        (getattr(value, "__func__", getattr(value, "fget", value)), name, place, names)
-                    )
-                    self._pending.append((base, name, place, names_in(value)))
+                    # For a method or property, search its function, and then the class again for the names that the
+                    # function uses.
+                    function = getattr(value, "__func__", getattr(value, "fget", value))
+                    self._queue([function], access.named(name))
+                    self._queue([base], _Access(name, access.place, names_in(value)))
                 else:
-                    self._add_attribute(base, name, f"{base.__name__}.{name}", place, names)
+                    self._add_attribute(base, name, access.named(f"{base.__name__}.{name}"))
 
-    def _add_global(
-        self, namespace: dict[str, Any], key: str, name: str, place: str | None, names: frozenset[str]
-    ) -> None:
+    def _add_container(self, container: Any, access: _Access) -> None:
+        """Record a mutable container as a variable."""
+        self._add_variable(container, "", access, partial(_items_of, container), partial(_fill_container, container))
+
+    def _add_global(self, namespace: dict[str, Any], key: str, access: _Access) -> None:
         """Record the global `key` of the module dictionary `namespace` as a variable."""
 
         def fill(content: list[Any]) -> None:
@@ -313,9 +339,9 @@ class _VariableSearch:
             else:
                 namespace[key] = content[0]
 
-        self._add_variable(namespace, key, name, place, names, lambda: [namespace.get(key, _UNSET)], fill)
+        self._add_variable(namespace, key, access, lambda: [namespace.get(key, _UNSET)], fill)
 
-    def _add_attribute(self, owner: Any, key: str, name: str, place: str | None, names: frozenset[str]) -> None:
+    def _add_attribute(self, owner: Any, key: str, access: _Access) -> None:
         """Record the attribute `key` of a class, or the slot `key` of an object, as a variable."""
 
         def fill(content: list[Any]) -> None:
@@ -324,15 +350,13 @@ class _VariableSearch:
             else:
                 setattr(owner, key, content[0])
 
-        self._add_variable(owner, key, name, place, names, lambda: [getattr(owner, key, _UNSET)], fill)
+        self._add_variable(owner, key, access, lambda: [getattr(owner, key, _UNSET)], fill)
 
     def _add_variable(
         self,
         holder: Any,
         key: str,
-        name: str,
-        place: str | None,
-        names: frozenset[str],
+        access: _Access,
         content: Callable[[], list[Any]],
         fill: Callable[[list[Any]], None],
     ) -> None:
@@ -342,19 +366,20 @@ class _VariableSearch:
         """
         variable = self._variable_by_key.get((id(holder), key))
         if variable is None:
-            variable = self._variable_by_key[id(holder), key] = Variable(name, holder, content, fill, content())
-        variable.users[self._function_code] = variable.users.get(self._function_code) or place
-        self.reachable[variable] = None
-        self._pending += ((part, name, place, names) for part in content() if type(part) not in (str, int))
+            variable = Variable(access.name, holder, content, fill, first=content())
+            self._variable_by_key[id(holder), key] = variable
+        # The first place that reads the variable is kept.
+        variable.users[self._function_code] = variable.users.get(self._function_code) or access.place
+        self._reachable[variable] = None
+        self._queue((member for member in content() if type(member) not in (str, int)), access)
 
 
 def restore(contents: dict[Variable, list[Any]]) -> None:
     """Give each variable the content that `contents` has for it, unless it already holds exactly those objects."""
     for variable, content in contents.items():
         current = variable.content()
-        if len(current) != len(content) or any(
-            item is not earlier_item for item, earlier_item in zip(current, content, strict=True)
-        ):
+        has_same_objects = len(current) == len(content) and all(map(operator.is_, current, content))
+        if not has_same_objects:
             variable.fill(content)
 
 
@@ -369,7 +394,7 @@ def _is_user_defined(owner: Any) -> bool:
 def _items_of(container: Any) -> list[Any]:
     """Return a container's content as a flat list, in which a mapping's keys and values alternate."""
     if hasattr(container, "items"):
-        return [part for item in list(container.items()) for part in item]
+        return [part for key_and_value in list(container.items()) for part in key_and_value]
     return list(container)
 
 

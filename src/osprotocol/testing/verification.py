@@ -34,7 +34,10 @@ from osprotocol.testing.watching import Notes, defined_at, key_of
 T = TypeVar("T")
 
 _CONFIRMATION_ROUNDS = 12
-"""How often a difference must recur. A step that flips a coin passes for a difference once in 4 ** 13 trials."""
+"""How often a difference must recur. A step that flips a coin passes for a difference once in 4 ** 13 trials.
+
+That is because the trial and its 12 repetitions must all show one side, and as many straight runs the other.
+"""
 _ROUNDS_AFTER_FINDING = 3
 """The smaller number of repetitions that is used after the first finding, when the test fails anyway."""
 _NO_SPOT = Spot("", "")
@@ -85,6 +88,11 @@ class _Sample(NamedTuple):
     def repeated_steps(self) -> list[str]:
         """The names of the steps that ran again after the crash."""
         return list(dict.fromkeys(call.name for call in self.trial.notes.repeated.values()))
+
+    def show(self, key: _LeafKey) -> str:
+        """Return the value of a leaf as a message shows it, even if this trial lacks the leaf."""
+        leaves = {key.path: self.text_by_key[key]} if key in self.text_by_key else {}
+        return shown(leaves, key.path)
 
 
 class Verification:
@@ -173,23 +181,36 @@ class Verification:
         try:
             with sensing() as violations:
                 await trial.run(self._run, settings.people, settings.messages)
+            # Allow a step at a crash twice as long as this whole run has taken.
             self._step_timeout_s += 2 * (monotonic_s() - began_s)
-            self._shared_variables = {variable: variable.first for variable in variables.from_step_to_step()}
-            written = (
-                variable
-                for variable in variables
-                if variable.writers and self._shared_variables and variable not in self._shared_variables
-            )
-            self._observed_lists = [variable for variable in written if isinstance(variable.holder, list)]
-            self._straight_samples.append(
-                await self._collect_sample(trial, {variable: len(variable.first) for variable in self._observed_lists})
-            )
-            problem = violations[0] if violations else trial.stuck or await check_replays(trial, variables, self._probe)
+            self._select_variables()
+            lengths = {variable: len(variable.first) for variable in self._observed_lists}
+            self._straight_samples.append(await self._collect_sample(trial, lengths))
+            problem: str | None
+            if violations:
+                problem = violations[0]
+            else:
+                problem = trial.stuck or await check_replays(trial, variables, self._probe)
         finally:
             await trial.close()
         if problem is not None:
             raise AssertionError(problem)
         return trial
+
+    def _select_variables(self) -> None:
+        """Choose `_shared_variables` and `_observed_lists` from the variables that the first trial has found."""
+        self._shared_variables = {variable: variable.first for variable in self._variables.from_step_to_step()}
+        if not self._shared_variables:
+            return
+        for variable in self._variables:
+            is_changed_list = variable.writers and isinstance(variable.holder, list)
+            if is_changed_list and variable not in self._shared_variables:
+                self._observed_lists.append(variable)
+
+    @property
+    def _first_sample(self) -> _Sample:
+        """The sample of the first straight run."""
+        return self._straight_samples[0]
 
     async def _run_second_trial(self) -> None:
         """Run a second straight trial, which reveals the leaves that vary by themselves.
@@ -200,7 +221,7 @@ class Verification:
             AssertionError: the run never completes again, which suggests that its steps left effects behind.
         """
         __tracebackhide__ = True
-        first = self._straight_samples[0].trial
+        first = self._first_sample.trial
         later = first
         for _ in range(_CONFIRMATION_ROUNDS):
             later = (await self._run_straight_trial()).trial
@@ -255,22 +276,24 @@ class Verification:
 
     async def _collect_sample(self, trial: Trial, lengths: dict[Variable, int]) -> _Sample:
         """Collect the leaves of a finished trial. `lengths` are those of `_observed_lists` before the trial."""
-        seen: dict[_LeafKey, str] = {}
+        text_by_key: dict[_LeafKey, str] = {}
+
+        def add(source: str, spot: Spot, leaves: Leaves) -> None:
+            for path, text in leaves.items():
+                text_by_key[_LeafKey(source, spot, path)] = text
+
         for spot, call in trial.notes.calls.items():
-            for source, leaves in (
-                ("call", call.arguments | {"": f"step {call.name}"}),
-                ("outcome", call.outcome or {}),
-            ):
-                seen |= {_LeafKey(source, spot, path): text for path, text in leaves.items()}
-        for source, leaves in (("result", trial.outcome), ("probe", await self._probe())):
-            seen |= {_LeafKey(source, _NO_SPOT, path): text for path, text in leaves.items()}
+            add("call", spot, call.arguments | {"": f"step {call.name}"})  # The empty path stands for the call itself.
+            add("outcome", spot, call.outcome or {})
+        add("result", _NO_SPOT, trial.outcome)
+        add("probe", _NO_SPOT, await self._probe())
         for variable, length in lengths.items():
-            for item in variable.holder[length:]:
-                item_text = ", ".join(text for path, text in leaves_of(item).items() if not path.endswith("(type)"))
-                # The item is part of the key, so only its presence is compared, and not its index or how often it
+            for appended in variable.holder[length:]:
+                item_text = ", ".join(text for path, text in leaves_of(appended).items() if not path.endswith("(type)"))
+                # The item is part of the path, so only its presence is compared, and not its index or how often it
                 # occurs.
-                seen[_LeafKey("list", _NO_SPOT, f"{variable.name!r} gets {item_text}")] = "true"
-        return _Sample(trial, seen)
+                add("list", _NO_SPOT, {f"{variable.name!r} gets {item_text}": "true"})
+        return _Sample(trial, text_by_key)
 
     # ---------------------------------------------------------------- comparing
 
@@ -310,7 +333,8 @@ class Verification:
         if sample.trial.is_void or is_reported:
             return []
         differences = await self._confirmed_differences(sample)
-        is_flaky = not self._straight_samples[0].trial.notes.failed.isdisjoint(sample.trial.notes.repeated)
+        failed_in_first_run = self._first_sample.trial.notes.failed
+        is_flaky = any(spot in failed_in_first_run for spot in sample.trial.notes.repeated)
         if is_flaky and any(key.is_from_workflow for key in differences):
             return []  # A step that sometimes fails may have another outcome when it is repeated.
         return differences
@@ -337,7 +361,7 @@ class Verification:
         location = next((call.place for call in sample.trial.notes.repeated.values() if call.name == name), None)
         if not differences or location is None:
             return
-        clearest = next((key for key in differences if key.source == "probe"), differences[0])
+        clearest = _clearest_of(differences)
         description = self._describe_difference(sample, clearest, has_location=False)
         other_cause = "" if clearest.source == "probe" else ", or needs something that an earlier step left in memory"
         self._finding_by_unsafe_step[name] = (
@@ -347,9 +371,10 @@ class Verification:
 
     async def _check_cut(self, cut: CheckpointCut) -> None:
         """Crash after one checkpoint, and record the step in `_bad_checkpoints` if continuing makes a difference."""
-        first_notes = self._straight_samples[0].trial.notes
+        first_notes = self._first_sample.trial.notes
         sample = await self._run_trial(Plan(cut=cut))
-        call, saves = first_notes.calls[cut.spot], sample.trial.notes.saves
+        call = first_notes.calls[cut.spot]
+        saves = sample.trial.notes.saves
         extra_saves = saves.count_by_spot[cut.spot] - first_notes.saves.count_by_spot[cut.spot]
         # A step that repeats items and is already reported as unsafe needs no second finding. A `cut_value` of None
         # means that this trial never reached the checkpoint.
@@ -361,7 +386,7 @@ class Verification:
         is_flaky = cut.spot in first_notes.failed and any(key.is_from_workflow for key in differences)
         if not differences or is_flaky or sample.trial.is_void:
             return
-        clearest = next((key for key in differences if key.source == "probe"), differences[0])
+        clearest = _clearest_of(differences)
         description = self._describe_difference(sample, clearest, has_location=False)
         self._bad_checkpoints[cut.spot] = (
             f"{call.place}: step {call.name} does not continue correctly from its checkpoint: {description}, "
@@ -384,25 +409,27 @@ class Verification:
 
         Each round repeats the trial and adds a straight run, and drops the leaves that turn out to vary by themselves.
         """
-        plan, seen = sample.trial.plan, sample.text_by_key
-        all_keys = dict.fromkeys((*seen, *self._straight_samples[0].text_by_key))
+        plan = sample.trial.plan
+        keys = list(dict.fromkeys((*sample.text_by_key, *self._first_sample.text_by_key)))
         # Ignore the leaves that already vary between straight runs, unless the crash loses variables. In that case such
         # a leaf can differ by becoming constant, as when a generated id is lost.
-        keys = [
-            key
-            for key in all_keys
-            if plan.loses_variables or len({straight.text_by_key.get(key) for straight in self._straight_samples}) == 1
-        ]
-        for _ in range(
-            _ROUNDS_AFTER_FINDING if self._finding_by_unsafe_step or self._bad_checkpoints else _CONFIRMATION_ROUNDS
-        ):
-            if not (keys := self._significant_differences(sample, keys)):
+        if not plan.loses_variables:
+            keys = [key for key in keys if len(self._straight_texts(key)) == 1]
+        has_finding = self._finding_by_unsafe_step or self._bad_checkpoints
+        rounds = _ROUNDS_AFTER_FINDING if has_finding else _CONFIRMATION_ROUNDS
+        for _ in range(rounds):
+            keys = self._significant_differences(sample, keys)
+            if not keys:
                 break
             repetition = await self._run_trial(plan)
-            keys = [key for key in keys if repetition.text_by_key.get(key) == seen.get(key)]
+            keys = [key for key in keys if repetition.text_by_key.get(key) == sample.text_by_key.get(key)]
             if keys:
                 await self._run_straight_trial()
         return self._significant_differences(sample, keys)
+
+    def _straight_texts(self, key: _LeafKey) -> set[str | None]:
+        """Return the values that a leaf has had in the straight runs. None stands for a run without the leaf."""
+        return {straight.text_by_key.get(key) for straight in self._straight_samples}
 
     def _significant_differences(self, sample: _Sample, keys: Iterable[_LeafKey]) -> list[_LeafKey]:
         """Return the keys whose value in `sample` occurs in no straight run, or an empty list if they prove nothing.
@@ -410,49 +437,35 @@ class Verification:
         They prove nothing if another order of parallel steps explains them. Unless the crash loses variables, they also
         prove nothing if none of them is visible outside the run.
         """
-        plan = sample.trial.plan
-        keys = [
-            key
-            for key in keys
-            if all(straight.text_by_key.get(key) != sample.text_by_key.get(key) for straight in self._straight_samples)
-        ]
-        changed_calls = {key.spot for key in keys if key.source == "call"}
+        differences = [key for key in keys if sample.text_by_key.get(key) not in self._straight_texts(key)]
+        if self._is_explained_by_order(sample.trial, differences):
+            return []
+        if sample.trial.plan.loses_variables or any(key.is_visible for key in differences):
+            return differences
+        return []
+
+    def _is_explained_by_order(self, trial: Trial, differences: list[_LeafKey]) -> bool:
+        """Return whether a trial differs because parallel steps ended in another order, on which code may depend."""
+        if trial.stuck is not None:
+            return False
+        if any(straight.trial.order == trial.order for straight in self._straight_samples):
+            return False
         # A step that got the same arguments but had another outcome is a cause that the order does not explain.
-        has_changed_outcome = any(key.source == "outcome" and key.spot not in changed_calls for key in keys)
-        is_other_order = all(straight.trial.order != sample.trial.order for straight in self._straight_samples)
-        if (
-            is_other_order
-            and not has_changed_outcome
-            and sample.trial.stuck is None
-            and any(key.is_from_workflow for key in keys)
-        ):
-            return []  # Parallel steps ended in another order, on which the code is allowed to depend.
-        is_visible = plan.loses_variables or any(key.is_visible for key in keys)
-        return keys if is_visible else []
+        changed_calls = {key.spot for key in differences if key.source == "call"}
+        if any(key.source == "outcome" and key.spot not in changed_calls for key in differences):
+            return False
+        return any(key.is_from_workflow for key in differences)
 
     def _describe_difference(self, sample: _Sample, key: _LeafKey, *, has_location: bool = True) -> str:
         """Describe how one leaf differs, as in "the result is 1 in a straight run, but 2".
 
         With `has_location`, the text begins with the file and line of the step call or of the workflow.
         """
-        first = self._straight_samples[0]
-        actual, expected = (
-            {key.path: compared.text_by_key[key]} if key in compared.text_by_key else {} for compared in (sample, first)
-        )
+        first = self._first_sample
         call = sample.trial.notes.calls.get(key.spot) or first.trial.notes.calls.get(key.spot)
         location = defined_at(self._run.workflow.function) if call is None else call.place
-        subject = {"result": f"the result{key.path}", "probe": f"probe(){key.path}", "list": f"that {key.path}"}.get(
-            key.source
-        )
-        if call is not None and key.source == "outcome":
-            subject = f"the outcome{key.path} of step {call.name}"
-        elif call is not None:
-            subject = (
-                f"the argument{key.path} of step {call.name}"
-                if key.path
-                else f"the call at position {key.spot.position}"
-            )
-        description = f"{subject} is {shown(expected, key.path)} in a straight run, but {shown(actual, key.path)}"
+        subject = _subject_of(key, None if call is None else call.name)
+        description = f"{subject} is {first.show(key)} in a straight run, but {sample.show(key)}"
         return f"{location}: {description}" if has_location else description
 
     def _describe_lost_variables(self, plan: Plan) -> str:
@@ -461,6 +474,23 @@ class Verification:
             return ""
         description = self._variables.describe(list(self._shared_variables), in_workflow=False)
         return f" {description} If the variable stands for another system, clear it in testing.Verifier(reset=...)."
+
+
+def _clearest_of(differences: list[_LeafKey]) -> _LeafKey:
+    """Return the difference to report: one that the user's probe has seen, or else the first."""
+    return next((key for key in differences if key.source == "probe"), differences[0])
+
+
+def _subject_of(key: _LeafKey, step_name: str | None) -> str | None:
+    """Return the words for a leaf in a message. `step_name` is None for a leaf that belongs to no step."""
+    if step_name is None:
+        subjects = {"result": f"the result{key.path}", "probe": f"probe(){key.path}", "list": f"that {key.path}"}
+        return subjects.get(key.source)
+    if key.source == "outcome":
+        return f"the outcome{key.path} of step {step_name}"
+    if key.path:
+        return f"the argument{key.path} of step {step_name}"
+    return f"the call at position {key.spot.position}"
 
 
 def _describe_disturbance(trial: Trial) -> str:
@@ -474,6 +504,7 @@ def _pick_evenly(points: list[T], limit: int | None) -> list[T]:
     """Return at most `limit` evenly spaced points, ending with the last. A `limit` of None returns all points."""
     if limit is None or len(points) <= limit:
         return points
+    # Take the last point of each of `limit` equal slices: of 10 points, 3 are those at the indexes 3, 6 and 9.
     return [points[(len(points) * number - 1) // limit] for number in range(1, limit + 1)]
 
 

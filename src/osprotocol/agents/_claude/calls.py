@@ -28,7 +28,7 @@ from claude_agent_sdk import ClaudeAgentOptions, Message, ToolResultBlock
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._claude.modes import ModeTracker
-from osprotocol.agents._claude.transcript import SessionTranscript, TranscriptCall, blocks_of
+from osprotocol.agents._claude.transcript import MAIN_FILE, SessionTranscript, TranscriptCall, blocks_of
 from osprotocol.agents._claude.variables import VariableChanges
 from osprotocol.agents._hosted import warn
 
@@ -39,11 +39,12 @@ STALE_CALL_TEXT = (
 """The result that the model gets for an unfinished call of an earlier turn."""
 _RESULT_LOST = "This call has run, but its result was lost in a crash. Do not make it again."
 """The placeholder for the result of a finished call, until the form that the model will get is known."""
-RESPONSE_TIMEOUT_S, _SUBAGENT_TIMEOUT_S, _FIRST_ENTRY_TIMEOUT_S = 600, 60, 10
-"""How long a hook waits for its call to appear in the transcript, while Claude may still be receiving the response.
-
-The limits are for the main agent, for a subagent, and for a step in which Claude has reported no entry at all.
-"""
+RESPONSE_TIMEOUT_S = 600
+"""How long a hook waits for its call to appear in the transcript, while Claude may still be receiving the response."""
+_SUBAGENT_TIMEOUT_S = 60
+"""The same limit for the call of a subagent."""
+_FIRST_ENTRY_TIMEOUT_S = 10
+"""The same limit in a step in which Claude has reported no entry at all."""
 
 
 class ProcessCalls:
@@ -85,11 +86,13 @@ class ProcessCalls:
         self._transcript, self._step_key, self._shares_key = transcript, key, shares_key
         has_settings = options.setting_sources != [] or options.settings or options.plugins
         hooks = (options.hooks or {}).get("PostToolUse", ())
-        self._filter_count = bool(has_settings) + sum(len(matcher.hooks) for matcher in hooks)
-        self._changes, self._first_entry_s = changes, _FIRST_ENTRY_TIMEOUT_S
+        self._filter_count = (1 if has_settings else 0) + sum(len(matcher.hooks) for matcher in hooks)
+        self._changes = changes
+        self._first_entry_timeout_s = _FIRST_ENTRY_TIMEOUT_S
         self._unanswered: list[TranscriptCall] = []
         self._cut_off: list[TranscriptCall] = []
-        self.root, self.directory = os.path.realpath(options.cwd or "."), "."
+        self.root = os.path.realpath(options.cwd or ".")
+        self.directory = "."
         self.resumed: TranscriptCall | None = None
         self.refused: TranscriptCall | None = None
         self.failure: Exception | None = None
@@ -114,11 +117,13 @@ class ProcessCalls:
             if "result" in call.record.fields:
                 self._write_result(call)
 
-    def recover(self) -> None:
+    def recover(self, directory: str) -> None:
         """Prepare to continue a turn: make Claude resume the first open call, and queue the others.
 
-        This also finds the calls that were cut off, and restores the shell's directory.
+        This also finds the calls that were cut off, and restores the shell's directory. That is `directory`, where the
+        previous step has left it, unless an earlier try of this step has recorded another.
         """
+        self.directory = directory
         self.write_results()
         transcript = self._transcript
         if open_calls := self._open_calls():
@@ -126,8 +131,11 @@ class ProcessCalls:
             transcript.defer(open_calls[0])
         # Find the subagents that have not finished. If the resumed call has a key, it has already begun, so its
         # subagents may have written their files in an earlier step.
-        files = transcript.files if open_calls and open_calls[0].record.key else transcript.added
-        unfinished_files = {name for name, entries in files.items() if name and not _has_final_answer(entries)}
+        has_resumed_call_begun = open_calls and open_calls[0].record.key
+        files = transcript.files if has_resumed_call_begun else transcript.added
+        unfinished_files = {
+            name for name, entries in files.items() if name != MAIN_FILE and not _has_final_answer(entries)
+        }
         for call in transcript.calls:
             fields = call.record.fields
             if call not in open_calls and _is_cut_off(call, unfinished_files):
@@ -151,7 +159,7 @@ class ProcessCalls:
 
     def _open_calls(self) -> list[TranscriptCall]:
         """Return the open calls of the main agent."""
-        return [call for call in self._transcript.calls if call.is_open and not call.file]
+        return [call for call in self._transcript.calls if call.is_open and not call.is_of_subagent]
 
     def _write_result(self, call: TranscriptCall, fallback: str = "", *, is_ours: bool = True) -> None:
         """Write a call's recorded result to the transcript, or the error text `fallback` if it has none.
@@ -159,9 +167,9 @@ class ProcessCalls:
         Any notice that our hook had for the model is added. See `SessionTranscript.write` for `is_ours`.
         """
         fields = call.record.fields
-        result = {"content": fields.get("result", fallback)} | (
-            {"is_error": True} if fields.get("failed", True) else {}
-        )
+        result = {"content": fields.get("result", fallback)}
+        if fields.get("failed", True):
+            result["is_error"] = True
         content = [{"type": "tool_result", "tool_use_id": call.id, **result}]
         if notice := fields.get("answer", {}).get("hookSpecificOutput", {}).get("additionalContext"):
             content.append({"type": "text", "text": notice})
@@ -174,40 +182,50 @@ class ProcessCalls:
         response, so this waits for the transcript. After a timeout, the call gets a random identity, which a retry
         cannot recognize.
         """
-        transcript, id, agent_id = self._transcript, hook_input["tool_use_id"], hook_input.get("agent_id", "")
-
-        timeout_s = (
-            (_SUBAGENT_TIMEOUT_S if agent_id else RESPONSE_TIMEOUT_S) if transcript.added else self._first_entry_s
-        )
-        call = self.resumed if self.is_resuming(id) and not self.checked else None
-        with suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s):
-                while (call := call or self._find_unchecked(id, agent_id)) is None and self.failure is None:
-                    transcript.grown.clear()
-                    await transcript.grown.wait()
+        id, agent_id = hook_input["tool_use_id"], hook_input.get("agent_id", "")
+        call = await self._wait_for_call(id, agent_id)
         if self.failure is not None:
             raise self.failure
-        if transcript.is_closed:
+        if self._transcript.is_closed:
             await asyncio.Event().wait()  # Never answer, so that the tool cannot run before the process is stopped.
         if call is None:
             warn("Claude reports no transcript for a call, so a retry may repeat it with another key", in_steps=True)
+            tool, arguments = hook_input["tool_name"], hook_input["tool_input"]
+            call = TranscriptCall(file=agent_id, response=random_uuid(), index=0, id=id, tool=tool, arguments=arguments)
             # Later calls do not wait for a transcript that has never reported anything.
-            call, self._first_entry_s = (
-                TranscriptCall(agent_id, random_uuid(), 0, id, hook_input["tool_name"], hook_input["tool_input"]),
-                0,
-            )
+            self._first_entry_timeout_s = 0
         self.checked.append(call)
         self._unanswered.append(call)
-        transcript.store_new_entries()
-        # A new call that is identical to one that was cut off is taken for its repetition.
-        identical_calls = (
-            cut_off for cut_off in self._cut_off if (cut_off.tool, cut_off.arguments) == (call.tool, call.arguments)
-        )
-        if not call.record.fields and (earlier := next(identical_calls, None)) is not None:
-            self._cut_off.remove(earlier)
-            call.record.update(**earlier.record.fields)
-            earlier.record.update(repeated=True)
+        self._transcript.store_new_entries()
+        if not call.record.fields:
+            self._inherit_from_cut_off(call)
         return call
+
+    async def _wait_for_call(self, id: str, agent_id: str) -> TranscriptCall | None:
+        """Wait until the transcript has the call with this id, and return it; None after a timeout or `abort`."""
+        if not self._transcript.added:
+            timeout_s = self._first_entry_timeout_s
+        elif agent_id:
+            timeout_s = _SUBAGENT_TIMEOUT_S
+        else:
+            timeout_s = RESPONSE_TIMEOUT_S
+        call = self.resumed if self.is_resuming(id) and not self.checked else None
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                call = call or self._find_unchecked(id, agent_id)
+                while call is None and self.failure is None:
+                    await self._transcript.wait_for_entries()
+                    call = self._find_unchecked(id, agent_id)
+        return call
+
+    def _inherit_from_cut_off(self, call: TranscriptCall) -> None:
+        """Give a new call the record's fields of an identical call that was cut off, if any, as its repetition."""
+        for earlier in self._cut_off:
+            if (earlier.tool, earlier.arguments) == (call.tool, call.arguments):
+                self._cut_off.remove(earlier)
+                call.record.update(**earlier.record.fields)
+                earlier.record.update(repeated=True)
+                return
 
     def _find_unchecked(self, id: str, agent_id: str) -> TranscriptCall | None:
         """Return the first open call with this id that is neither checked nor refused, or None.
@@ -216,7 +234,7 @@ class ProcessCalls:
         """
         taken = {(call.response, call.index) for call in (*self.checked, self.refused) if call is not None}
         for call in self._transcript.calls:
-            is_of_agent = agent_id in call.file if agent_id else not call.file
+            is_of_agent = agent_id in call.file if agent_id else not call.is_of_subagent
             if is_of_agent and call.is_open and call.id == id and (call.response, call.index) not in taken:
                 return call
         return None
@@ -227,11 +245,13 @@ class ProcessCalls:
         The first call gets the step's key, as in the releases up to 0.3.0. Later calls get a suffix made from their
         response and their index in it, unless all calls share the key.
         """
-        if call.record.key is None:
-            is_taken = any(other.record.key == self._step_key for other in (*self.checked, *self._transcript.calls))
-            call.record.store_key(
-                self._step_key + f":{call.response[:8]}{call.index}" * (is_taken and not self._shares_key)
-            )
+        if call.record.key is not None:
+            return
+        is_taken = any(other.record.key == self._step_key for other in (*self.checked, *self._transcript.calls))
+        if is_taken and not self._shares_key:
+            call.record.store_key(f"{self._step_key}:{call.response[:8]}{call.index}")
+        else:
+            call.record.store_key(self._step_key)
 
     def find_checked(self, id: str | None, agent_id: str = "") -> TranscriptCall | None:
         """Return the newest checked call with this id, or None. A non-empty `agent_id` limits it to that subagent."""
@@ -248,9 +268,8 @@ class ProcessCalls:
         The transcript accepts no more entries, so the unfinished calls stay open for a retry.
         """
         self.failure = error
-        self._transcript.is_closed = True
-        # Wake the hooks that are waiting in `find`.
-        self._transcript.grown.set()
+        self._transcript.close()
+        self._transcript.wake_waiters()  # These are the hooks in `find`.
 
     async def commit(self, call: TranscriptCall, hook_input: Any, **fields: Any) -> None:
         """Add fields to a call's record, and wait until they are durable. Claude waits for the calling hook.
@@ -260,8 +279,10 @@ class ProcessCalls:
         """
         # Follow only the main agent's directory, and not while another call waits for an approval: that call must be
         # resumed where it was made.
-        if not (call.file or any(other.is_waiting for other in self.checked if other is not call)):
-            self.directory = fields["directory"] = os.path.relpath(hook_input["cwd"], self.root)  # noqa: ASYNC240 - no I/O
+        is_other_waiting = any(other.is_waiting for other in self.checked if other is not call)
+        if not call.is_of_subagent and not is_other_waiting:
+            self.directory = os.path.relpath(hook_input["cwd"], self.root)  # noqa: ASYNC240 - no I/O
+            fields["directory"] = self.directory
         await self._changes.store()
         await asyncio.wrap_future(call.record.commit(**fields, **self.modes.note(hook_input)))
 
@@ -276,21 +297,22 @@ class ProcessCalls:
         if self.failure is not None and "error" in hook_input:
             return {}
         answer = {} if hook is None else await hook(hook_input, id, context)
-        if (call := self.find_checked(id, hook_input.get("agent_id", ""))) is not None and not hook_input.get(
-            "is_interrupt"
-        ):
-            output = answer.get("hookSpecificOutput", {})
-            result = output.get(
-                "updatedToolOutput", output.get("updatedMCPToolOutput", hook_input.get("tool_response"))
-            )
-            # The result is final if there is no filter, or if the only filter is `hook` and has not blocked it.
-            is_final = self._filter_count == (hook is not None) and "decision" not in answer
-            # Only for MCP tools does a hook see the result in the form that the model gets.
-            if not (is_final and call.tool.startswith("mcp__") and isinstance(result, list | str)):
-                result = call.record.fields.get("result", _RESULT_LOST)
-            await self.commit(
-                call, hook_input, result=hook_input.get("error", result), failed="error" in hook_input, executed=True
-            )
+        call = self.find_checked(id, hook_input.get("agent_id", ""))
+        if call is None or hook_input.get("is_interrupt"):
+            return answer
+        # The user's hook may have replaced the tool's result, under either of two names.
+        output = answer.get("hookSpecificOutput", {})
+        result = output.get("updatedMCPToolOutput", hook_input.get("tool_response"))
+        result = output.get("updatedToolOutput", result)
+        # The result is final if there is no filter, or if the only filter is `hook` and has not blocked it.
+        seen_filter_count = 0 if hook is None else 1
+        is_final = self._filter_count == seen_filter_count and "decision" not in answer
+        # Only for MCP tools does a hook see the result in the form that the model gets.
+        has_models_form = call.tool.startswith("mcp__") and isinstance(result, list | str)
+        if not (is_final and has_models_form):
+            result = call.record.fields.get("result", _RESULT_LOST)
+        has_failed = "error" in hook_input
+        await self.commit(call, hook_input, result=hook_input.get("error", result), failed=has_failed, executed=True)
         return answer
 
     async def after_batch(self, hook_input: Any, id: str | None, context: Any) -> Any:
@@ -301,7 +323,8 @@ class ProcessCalls:
         if self.failure is not None:
             return {"continue_": False}
         # If the model has used an id twice, keep the last result, because `find_checked` returns the last call.
-        for reported in {reported["tool_use_id"]: reported for reported in hook_input["tool_calls"]}.values():
+        reported_by_id = {reported["tool_use_id"]: reported for reported in hook_input["tool_calls"]}
+        for reported in reported_by_id.values():
             call = self.find_checked(reported["tool_use_id"], hook_input.get("agent_id", ""))
             if call and "tool_response" in reported and not call.is_deferral_notice(call.id, reported["tool_response"]):
                 await self.commit(call, hook_input, result=reported["tool_response"])
@@ -320,11 +343,13 @@ class ProcessCalls:
         `after_batch` does not suffice: a resumed call is in no batch, and a batch may take long to end.
         """
         for block in getattr(message, "content", ()):
-            if isinstance(block, ToolResultBlock):
-                for call in [candidate for candidate in self._unanswered if candidate.id == block.tool_use_id][:1]:
-                    self._unanswered.remove(call)
-                    await self._changes.store()
-                    call.record.commit(result=block.content or "", failed=bool(block.is_error))
+            if not isinstance(block, ToolResultBlock):
+                continue
+            call = next((candidate for candidate in self._unanswered if candidate.id == block.tool_use_id), None)
+            if call is not None:
+                self._unanswered.remove(call)
+                await self._changes.store()
+                call.record.commit(result=block.content or "", failed=bool(block.is_error))
 
 
 def _is_cut_off(call: TranscriptCall, unfinished_files: set[str]) -> bool:
@@ -340,5 +365,7 @@ def _is_cut_off(call: TranscriptCall, unfinished_files: set[str]) -> bool:
 
 def _has_final_answer(entries: list[Any]) -> bool:
     """Return whether a subagent's entries end in a final answer, which is a response without tool calls."""
-    last_message = [entry for entry in entries if entry["type"] in ("user", "assistant")][-1:]
-    return any(entry["type"] == "assistant" and not blocks_of(entry, "tool_use") for entry in last_message)
+    messages = [entry for entry in entries if entry["type"] in ("user", "assistant")]
+    if not messages:
+        return False
+    return messages[-1]["type"] == "assistant" and not blocks_of(messages[-1], "tool_use")

@@ -31,17 +31,20 @@ _MODES_THAT_PROMPT = ("default", "acceptEdits")
 
 
 class Hooks:
-    """The hooks of one Claude process. `session.py` sets and reads the public attributes.
+    """The hooks of one Claude process.
+
+    Before the process starts, `session.py` may call `prepare_resuming` and `deny_new_calls`. While it reads Claude's
+    messages, it calls `note_prompted` and `note_failure`.
 
     The *slot* of a user's PreToolUse hook is its location in the options: ``1.0`` is the first hook of the second
     matcher.
 
     Attributes:
         decision: the decision about the resumed call, if one was made between the steps.
-        earlier_answers: what the user's hooks have returned for the resumed call in earlier processes, by slot.
-        denial_reason: if set, all calls except the resumed one are denied with this reason.
+        _earlier_answers: what the user's hooks have returned for the resumed call in earlier processes, by slot.
+        _denial_reason: if set, all calls except the resumed one are denied with this reason.
         failure: an error that `session.py` raises when the process has ended.
-        is_prompted: whether Claude has begun to work on this turn. Until then, any call but the resumed one is left
+        _is_prompted: whether Claude has begun to work on this turn. Until then, any call but the resumed one is left
             over from an earlier turn.
         _answers_by_id: the outputs of the user's hooks, by call id and slot, that ran before `_before_call` had found
             the call's record.
@@ -53,10 +56,35 @@ class Hooks:
         self._answers_by_id: dict[str | None, dict[str, Any]] = {}
         self._called_slots: set[str] = set()
         self.decision: CallDecision | None = None
-        self.earlier_answers: dict[str, Any] = {}
-        self.denial_reason: str | None = None
+        self._earlier_answers: dict[str, Any] = {}
+        self._denial_reason: str | None = None
         self.failure: Exception | None = None
-        self.is_prompted = False
+        self._is_prompted = False
+
+    def prepare_resuming(
+        self, call: TranscriptCall, decision: CallDecision | None, answers_in_part: dict[str, Any]
+    ) -> None:
+        """Take over what is known about the call that Claude will resume.
+
+        Args:
+            call: the resumed call, whose record may have outputs of the user's hooks.
+            decision: the decision about the call, or None to apply the policy.
+            answers_in_part: the outputs of the user's hooks, by slot, that the previous step has returned.
+        """
+        self.decision = decision
+        self._earlier_answers = answers_in_part | call.record.fields.get("hooks", {})
+
+    def deny_new_calls(self, reason: str) -> None:
+        """Deny every call from here on, except the resumed one."""
+        self._denial_reason = reason
+
+    def note_prompted(self) -> None:
+        """Note that Claude is working on this turn, so that its calls no longer count as left over."""
+        self._is_prompted = True
+
+    def note_failure(self, error: Exception) -> None:
+        """Keep the error of a callback, for `session.py` to raise when the process has ended."""
+        self.failure = error
 
     def matchers(self) -> Any:
         """Return the value for `ClaudeAgentOptions.hooks`: the user's hooks, with wrappers, and then ours."""
@@ -77,14 +105,15 @@ class Hooks:
         ]
         # Our hooks are needed even without a policy. If the worker dies, Claude cannot reach them, and so calls no more
         # tools.
-        our_hooks = {
+        our_hooks: dict[str, Any] = {
             "PreToolUse": self._before_call,
             "UserPromptSubmit": self._on_prompt,
             "PostToolBatch": self._calls.after_batch,
+            "PostToolUse": self._calls.after_call,
+            "PostToolUseFailure": self._calls.after_call,
         }
-        for event, hook in (
-            our_hooks | dict.fromkeys(("PostToolUse", "PostToolUseFailure"), self._calls.after_call)
-        ).items():
+        # The timeout must outlast the wait for the transcript in `ProcessCalls.find`.
+        for event, hook in our_hooks.items():
             hooks[event] = [*hooks.get(event, ()), HookMatcher(hooks=[hook], timeout=2 * RESPONSE_TIMEOUT_S)]
         return hooks
 
@@ -94,7 +123,7 @@ class Hooks:
         The prompt is blocked if the model must first get the results of queued calls, or if the session has failed.
         Otherwise, any `refusal_notice` is added to it, once.
         """
-        self.is_prompted = True
+        self._is_prompted = True
         was_already_refused = self._calls.refused is not None
         self._calls.end_resuming()
         if self._calls.queued or self._calls.failure:
@@ -120,19 +149,22 @@ class Hooks:
         Claude runs the hooks again when it resumes a call, and then gets the stored output. If people have edited the
         arguments, the hook runs once more, with the new arguments.
         """
-        call, is_first = self._calls.resumed, slot not in self._called_slots
+        resumed = self._calls.resumed
+        is_first = slot not in self._called_slots
         self._called_slots.add(slot)
-        if call is not None and is_first and self._calls.is_resuming(id) and call.tool == hook_input["tool_name"]:
+        is_same_call = resumed is not None and self._calls.is_resuming(id) and resumed.tool == hook_input["tool_name"]
+        if is_first and is_same_call:
             if self.decision is not None and self.decision.arguments != hook_input["tool_input"]:
-                hook_input, slot = {**hook_input, "tool_input": self.decision.arguments}, f"{slot} edited"
-            if slot in self.earlier_answers:
-                return self.earlier_answers[slot]
+                hook_input = {**hook_input, "tool_input": self.decision.arguments}
+                slot = f"{slot} edited"
+            if slot in self._earlier_answers:
+                return self._earlier_answers[slot]
         answer = await hook(hook_input, id, context)
         # If `_before_call` has not found this call yet, leave the output for it to store. Waiting for the record here
         # would count toward the timeout of the user's hook.
-        if (
-            call := self._calls.find_checked(id, hook_input.get("agent_id", ""))
-        ) is None or "result" in call.record.fields:
+        call = self._calls.find_checked(id, hook_input.get("agent_id", ""))
+        # A checked call that has a result is an earlier one with the same id.
+        if call is None or "result" in call.record.fields:
             self._answers_by_id.setdefault(id, {})[slot] = answer
         else:
             await self._calls.commit(call, hook_input, hooks=call.record.fields.get("hooks", {}) | {slot: answer})
@@ -140,7 +172,7 @@ class Hooks:
 
     async def _before_call(self, hook_input: Any, id: str | None, context: Any) -> Any:
         """Decide whether Claude may make a call, and commit that before answering. This is our PreToolUse hook."""
-        if not (self.is_prompted or self._calls.resumed):
+        if not (self._is_prompted or self._calls.resumed):
             return _hook_output("deny", permissionDecisionReason=STALE_CALL_TEXT)
         try:
             call = await self._calls.find(hook_input)
@@ -170,24 +202,25 @@ class Hooks:
             )
         if call is self._calls.resumed and self.decision is not None:
             return self._output_for_decision(hook_input, self.decision)
-        if self.denial_reason is not None and call is not self._calls.resumed:
-            return _hook_output("deny", permissionDecisionReason=self.denial_reason)
+        if self._denial_reason is not None and call is not self._calls.resumed:
+            return _hook_output("deny", permissionDecisionReason=self._denial_reason)
         # A call that was let through before an interruption keeps its answer, even if the policy has changed.
         if "key" in fields and "answer" in fields and not call.is_for_caller:
             return dict(fields["answer"])
-        if self._policy is None or (tool == _OUTPUT_TOOL and (callable(self._policy) or tool not in self._policy)):
+        if self._policy is None:
+            return {}
+        if tool == _OUTPUT_TOOL and (callable(self._policy) or tool not in self._policy):
             return {}
         match rule_for(self._policy, tool, hook_input["tool_input"]):
             # Commands share a working directory, so a command must not overtake a call that waits for an approval.
-            case Allow() if other_waiting and tool == "Bash" and not call.file:
+            case Allow() if other_waiting and tool == "Bash" and not call.is_of_subagent:
                 return _hook_output("defer")
             case Allow():
                 # ``allow`` skips Claude's own permission check, so only a rule that names the tool gives it.
                 return _hook_output("allow") if names(self._policy, tool, hook_input["tool_input"]) else {}
             case Deny(reason):
                 return _hook_output("deny", permissionDecisionReason=reason)
-            # Only the calls of subagents have a `file`.
-            case Ask() if call.file:
+            case Ask() if call.is_of_subagent:
                 reason = (
                     "This tool needs an approval, for which a subagent cannot ask. Leave the call to the main agent."
                 )

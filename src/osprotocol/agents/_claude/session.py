@@ -7,7 +7,7 @@ continues from what was stored while it ran.
 
 `_ClaudeProcess` connects the other modules: `transcript.py` stores the conversation, `calls.py` the tool calls, and
 `hooks.py` applies the policy. Claude resumes only one call per process, so any other unfinished calls are *queued* for
-further steps.
+further steps. Each of these objects assigns only its own attributes, and the others call its methods.
 """
 
 from __future__ import annotations
@@ -40,7 +40,14 @@ from osprotocol.agents._claude.hooks import Hooks
 from osprotocol.agents._claude.sending import StreamSender
 from osprotocol.agents._claude.servers import McpServers, call_key
 from osprotocol.agents._claude.totals import TurnCounter, combine_results, out_of_turns, session_error, spent_in
-from osprotocol.agents._claude.transcript import FOR_CALLER, Entries, SessionTranscript, TranscriptCall, is_prompt
+from osprotocol.agents._claude.transcript import (
+    FOR_CALLER,
+    MAIN_FILE,
+    Entries,
+    SessionTranscript,
+    TranscriptCall,
+    is_prompt,
+)
 from osprotocol.agents._claude.variables import VariableChanges
 from osprotocol.agents._decisions import CallDecision
 from osprotocol.agents._hosted import agent_step, key_prefix, this_run, warn
@@ -56,6 +63,8 @@ _RESULT_FIELDS = frozenset(result_field.name for result_field in fields(ResultMe
 """The fields of `ResultMessage` in the installed SDK. A stored result may come from a version with other fields."""
 CONTINUE_PROMPT = "Continue from where you left off."
 """The prompt with which we make Claude continue. Journals and session files contain it, so it must never change."""
+_MIN_BUDGET_USD = 1e-9
+"""The budget of a process when nothing is left, because Claude requires a positive one."""
 
 
 @dataclass
@@ -71,7 +80,7 @@ class Part:
         is_for_people: whether the policy has deferred the call. False if the user's own hook has.
         has_failed: whether the session failed after a tool call had begun. This step succeeds and the next one raises
             the error, so that a retry continues from here and keeps what the call has changed.
-        call: the `response` and the index of the deferred `TranscriptCall`, which identify its record.
+        call: ``[response, index]`` of the deferred `TranscriptCall`, or None. Read it through `deferred_record`.
         directory: the directory of Claude's shell, relative to the option `cwd`; None in the records of old releases.
         owes_prompt: whether the next step must still send the prompt. Claude has not reached it, because it is first
             finishing a call that the user's hook had deferred in an earlier turn.
@@ -90,6 +99,20 @@ class Part:
     owes_prompt: bool = False
     has_more: bool = False
 
+    def deferred_record(self) -> CallRecord | None:
+        """Return the record of the deferred call, as `TranscriptCall.record` does; None if `call` is None."""
+        if self.call is None:
+            return None
+        response, index = self.call
+        return CallRecord.in_step(response, index, tool="", arguments=None)
+
+
+def _bare_result(subtype: str, *, is_error: bool, session_id: str, text: str | None = None) -> ResultMessage:
+    """Return a result message without durations and turns, for a step in which Claude has sent none."""
+    return ResultMessage(
+        subtype, duration_ms=0, duration_api_ms=0, is_error=is_error, num_turns=0, session_id=session_id, result=text
+    )
+
 
 class PartCodec(StepCodec[Part]):
     """Converts a `Part` to and from JSON."""
@@ -99,7 +122,7 @@ class PartCodec(StepCodec[Part]):
 
     def load(self, data: Any) -> Part:
         if not isinstance(data, dict):  # A person has supplied the result of an interrupted step.
-            return Part(ResultMessage("success", 0, 0, False, 0, "", result=str(data)))
+            return Part(_bare_result("success", is_error=False, session_id="", text=str(data)))
         result_fields = {name: value for name, value in data["result"].items() if name in _RESULT_FIELDS}
         if result_fields["deferred_tool_use"] is not None:
             result_fields["deferred_tool_use"] = DeferredToolUse(**result_fields["deferred_tool_use"])
@@ -135,7 +158,7 @@ class Turn:
         step = agent_step()
         step_identity = [step.idempotency_key.removeprefix(key_prefix()), self.prompt]
         # The first try of the step writes this record, so any fields in it show that this is a later try.
-        record = CallRecord.in_step(step_identity, None, "session", None)
+        record = CallRecord.in_step(step_identity, index=None, tool="session", arguments=None)
         is_repeated = bool(record.fields)
         if not is_repeated:
             follows_failure = self.parts and self.parts[-1].has_failed
@@ -146,9 +169,8 @@ class Turn:
             warn("An earlier release began this step of Claude, so its calls share one idempotency key", in_steps=True)
         changes = VariableChanges(self.variables, step_identity)
         async with changes.recording():
-            return await _ClaudeProcess(self, step, step_identity, changes, record.fields["shares_key"]).run(
-                is_repeated
-            )
+            process = _ClaudeProcess(self, step, step_identity, changes, shares_key=record.fields["shares_key"])
+            return await process.run(is_repeated=is_repeated)
 
 
 def _is_users_prompt(entry: Any) -> bool:
@@ -172,50 +194,60 @@ class _ClaudeProcess:
         _is_new_session: whether the turn begins a new session, instead of continuing a conversation.
         _continues_turn: whether an earlier step or try has begun this turn.
         _must_send_prompt: whether the user's prompt has yet to be sent.
-        _is_last_turn: whether `max_turns` is used up, so that this process may only finish the resumed call.
+        _responses: counts the model's responses. The SDK calls these *turns* too, as in `max_turns`.
+        _is_out_of_turns: whether `max_turns` is used up, so that this process may only finish the resumed call.
         _is_before_request: whether the previous process was interrupted when it was the model's turn to respond.
     """
 
     def __init__(
-        self, turn: Turn, step: AgentStep, step_identity: object, changes: VariableChanges, shares_key: bool
+        self, turn: Turn, step: AgentStep, step_identity: object, changes: VariableChanges, *, shares_key: bool
     ) -> None:
-        self._turn, self._user_options, self._past_parts = turn, turn.options, turn.parts
+        self._turn = turn
+        self._user_options = turn.options
+        self._past_parts = turn.parts
         self._transcript = SessionTranscript(turn.options, step_identity)
         self._calls = ProcessCalls(turn.options, self._transcript, changes, step.idempotency_key, shares_key=shares_key)
-        self._hooks, self._sender = Hooks(turn.options, turn.policy, self._calls), StreamSender(step, turn.stream)
+        self._hooks = Hooks(turn.options, turn.policy, self._calls)
+        self._sender = StreamSender(step, turn.stream)
         self._results: list[ResultMessage] = []
-        self._turns, self._usd = TurnCounter(), 0.0
+        self._responses = TurnCounter()
+        self._usd = 0.0
         self._is_new_session = turn.options.resume is None and not turn.options.continue_conversation
         self._continues_turn = bool(turn.parts or self._transcript.added)
         self._must_send_prompt = turn.parts[-1].owes_prompt if turn.parts else not self._continues_turn
-        self._is_last_turn = self._is_before_request = False
+        self._is_out_of_turns = False
+        self._is_before_request = False
         self._servers = McpServers(turn.options, self._calls)
         step_key = step.idempotency_key
         # An in-process tool sees the idempotency key of its own call; see `servers.py`.
         step.use_keys(lambda: call_key.get() or step_key)
 
-    async def run(self, is_repeated: bool) -> Part:
+    async def run(self, *, is_repeated: bool) -> Part:
         """Prepare the session, run the process, and return its part. `is_repeated` says that this is a later try.
 
         An error is raised at once only if no tool call has begun. Otherwise it is left for the next step; see
         `Part.has_failed`.
         """
-        transcript, part = self._transcript, None
+        transcript = self._transcript
+        part = None
         await self._open(is_repeated)
         self._calls.modes.recover(transcript.calls, continues_turn=self._continues_turn)
         self._warn_of_new_sessions()
+        self._deny_calls_if_out_of_turns()
         try:
             part = await self._run()
         except Exception as error:
-            if not any(call.record.key for call in self._calls.checked):
+            has_begun_call = any(call.record.key for call in self._calls.checked)
+            if not has_begun_call:
                 raise
             self._turn.failure = error
-            # The positional arguments are the subtype, two durations, `is_error`, `num_turns` and the session's id.
-            fallback_result = ResultMessage("error_during_execution", 0, 0, True, 0, transcript.session)
-            part = replace(self._make_part([fallback_result, *self._results][-1]), has_failed=True)
+            fallback = _bare_result("error_during_execution", is_error=True, session_id=transcript.session)
+            last_result = self._results[-1] if self._results else fallback
+            part = replace(self._make_part(last_result), has_failed=True)
         finally:
             # Claude's own file is out of date if Claude has worked on a copy, or if we have written a deferral.
-            if transcript.added and (transcript.is_copy or (part is not None and part.result.deferred_tool_use)):
+            has_deferred = part is not None and part.result.deferred_tool_use is not None
+            if transcript.added and (transcript.is_copy or has_deferred):
                 self._calls.write_results()
                 # Without a part, this try may have lost the run, and another worker may be using the session.
                 await transcript.save(may_replace=part is not None)
@@ -223,56 +255,75 @@ class _ClaudeProcess:
 
     async def _open(self, is_repeated: bool) -> None:
         """Load the transcript, decide which call Claude resumes, and take over the output of earlier tries."""
-        transcript, calls, options = self._transcript, self._calls, self._user_options
-        session = transcript.session or (
-            self._past_parts[-1].result.session_id if self._past_parts else options.resume or ""
-        )
-        if not session and options.continue_conversation:
-            session = await transcript.newest_session()
+        transcript, options = self._transcript, self._user_options
+        session = await self._find_session_id()
         earlier_entries = [part.entries for part in self._turn.earlier_turn_parts if part.result.session_id == session]
         await transcript.open(session, earlier_entries, [part.entries for part in self._past_parts])
         if self._continues_turn:
             self._recover()
-            # Use a copy after an earlier try, whose process may still be writing to the local file.
-            transcript.is_copy |= is_repeated or bool(transcript.added)
-            # Claude's file checkpoints do not work with a temporary copy of the session.
-            transcript.is_copy &= not options.enable_file_checkpointing
+            transcript.choose_copy(is_repeated=is_repeated, has_file_checkpoints=options.enable_file_checkpointing)
         else:
-            calls.close_earlier_turn()
-        if session and not (transcript.is_copy and options.session_store is None):
+            self._calls.close_earlier_turn()
+        ignores_local_file = transcript.is_copy and options.session_store is None
+        if session and not ignores_local_file:
             await transcript.save(may_replace=self._continues_turn)
-        recovered_entries = transcript.added.get("", [])
+        recovered_entries = transcript.added.get(MAIN_FILE, [])
         if options.fork_session and not self._past_parts:  # A fork's file also has the earlier turns, so skip those.
             prompt_indexes = [index for index, entry in enumerate(recovered_entries) if _is_users_prompt(entry)]
             recovered_entries = recovered_entries[max(prompt_indexes, default=0) :]
         self._sender.resend(recovered_entries, transcript.calls)
-        self._turns.recover(recovered_entries)
+        self._responses.recover(recovered_entries)
+
+    async def _find_session_id(self) -> str:
+        """Return the id of the session that this process continues, or an empty string for a new session."""
+        if self._transcript.session:  # An earlier try of this step has stored it.
+            return self._transcript.session
+        session = self._past_parts[-1].result.session_id if self._past_parts else self._user_options.resume
+        if not session and self._user_options.continue_conversation:
+            return await self._transcript.newest_session()
+        return session or ""
 
     def _recover(self) -> None:
         """Restore the state of a turn that continues: the directory, the resumed call, and the decision about it."""
-        calls, hooks, last_part = self._calls, self._hooks, self._past_parts[-1] if self._past_parts else None
-        if last_part is not None:
-            # Old releases only: a part without `directory` gets it from the ``cwd`` of its first and last entries.
-            directories = [
-                entry["cwd"] for entry in last_part.entries.get("", self._transcript.files[""]) if "cwd" in entry
-            ] or ["."]
-            calls.directory = last_part.directory or os.path.relpath(directories[-1], directories[0])
-        calls.recover()
-        message_types = [
-            entry["type"] for entry in self._transcript.files[""] if entry["type"] in ("user", "assistant")
-        ]
-        self._is_before_request = hooks.is_prompted = calls.resumed is None and message_types[-1:] == ["user"]
-        if (call := calls.resumed) is not None:
-            # The model may reuse an id. A call from this step is not the one that people have decided about.
-            is_from_this_step = any(entry.get("uuid") == call.response for entry in self._transcript.added.get("", ()))
-            if (
-                last_part
-                and (deferred := last_part.result.deferred_tool_use)
-                and deferred.id == call.id
-                and not is_from_this_step
-            ):
-                hooks.decision, hooks.earlier_answers = self._turn.decision, last_part.hook_answers
-            hooks.earlier_answers = hooks.earlier_answers | call.record.fields.get("hooks", {})
+        main_entries = self._transcript.files[MAIN_FILE]
+        directory = "."
+        if self._past_parts:
+            last_part = self._past_parts[-1]
+            directory = last_part.directory or _directory_of_old_part(last_part, main_entries)
+        self._calls.recover(directory)
+        call = self._calls.resumed
+        if call is None:
+            message_types = [entry["type"] for entry in main_entries if entry["type"] in ("user", "assistant")]
+            self._is_before_request = message_types[-1:] == ["user"]
+            if self._is_before_request:
+                self._hooks.note_prompted()
+        elif self._was_deferred_by_last_part(call):
+            self._hooks.prepare_resuming(call, self._turn.decision, self._past_parts[-1].hook_answers)
+        else:
+            self._hooks.prepare_resuming(call, decision=None, answers_in_part={})
+
+    def _was_deferred_by_last_part(self, call: TranscriptCall) -> bool:
+        """Return whether the previous step has ended by deferring this call, so that `Turn.decision` is about it."""
+        deferred = self._past_parts[-1].result.deferred_tool_use if self._past_parts else None
+        if deferred is None or deferred.id != call.id:
+            return False
+        # The model may reuse an id. A call from this step is not the one that people have decided about.
+        return not any(entry.get("uuid") == call.response for entry in self._transcript.added.get(MAIN_FILE, ()))
+
+    def _deny_calls_if_out_of_turns(self) -> None:
+        """Make the hooks deny new calls if earlier processes have used up `max_turns`.
+
+        The limit alone is not enough: Claude asks the model once more after the resumed call, whatever the limit is.
+        """
+        max_turns = self._user_options.max_turns
+        if self._continues_turn and max_turns and self._used_turns() >= max_turns and not self._calls.queued:
+            self._is_out_of_turns = True
+            self._hooks.deny_new_calls("No turns are left.")
+
+    def _used_turns(self) -> int:
+        """Return how many of `max_turns` the earlier steps and tries have used."""
+        in_parts = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past_parts)
+        return in_parts + self._responses.count
 
     def _warn_of_new_sessions(self) -> None:
         """Warn about each external MCP server that was used before, because this process connects to it anew."""
@@ -309,21 +360,21 @@ class _ClaudeProcess:
         Raises:
             FileNotFoundError: the directory is gone, and the resumed call would run in the wrong place.
         """
-        options, root, call, decision = (
-            self._user_options,
-            Path(self._calls.root),
-            self._calls.resumed,
-            self._hooks.decision,
-        )
-        if (cwd := (root / self._calls.directory).resolve()) == root:
+        options = self._user_options
+        root = Path(self._calls.root)
+        cwd = (root / self._calls.directory).resolve()
+        if cwd == root:
             return {}
         if not cwd.is_dir():
-            if call is None or call.tool.startswith("mcp__") or (decision and not decision.allowed):
+            call, decision = self._calls.resumed, self._hooks.decision
+            is_rejected = decision is not None and not decision.allowed
+            if call is None or call.tool.startswith("mcp__") or is_rejected:
                 return {}  # No call depends on the directory, and Claude informs the model of the change.
             raise FileNotFoundError(f"Claude called {call.tool} in {cwd}, which is gone. Restore it, and retry the run")
-        if not isinstance(options.mcp_servers, dict) or any(
-            "command" in server for server in options.mcp_servers.values()
-        ):
+        # The option is a dict of servers, or the path of a file whose servers we cannot see.
+        servers = options.mcp_servers
+        may_start_servers = not isinstance(servers, dict) or any("command" in server for server in servers.values())
+        if may_start_servers:
             warn(f"Claude starts its MCP servers again in {cwd}, so their paths must be absolute", in_steps=True)
         # `settings` is a path or JSON text. All relative paths must still refer to the original directory.
         is_file = options.settings and not options.settings.lstrip().startswith("{")
@@ -336,29 +387,13 @@ class _ClaudeProcess:
         }
 
     def _remaining_limits(self) -> dict[str, Any]:
-        """Return options with the remainder of `max_turns` and `max_budget_usd`, which Claude counts per process.
-
-        If no turns are left, this also sets `_is_last_turn`, and makes the hooks deny new calls.
-        """
+        """Return options with the remainder of `max_turns` and `max_budget_usd`, which Claude counts per process."""
+        options = self._user_options
         remaining: dict[str, Any] = {}
-        if self._user_options.max_turns:
-            turns = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past_parts)
-            turns += self._turns.count
-            # Claude asks the model once more after the resumed call, whatever the limit is.
-            if turns >= self._user_options.max_turns and not self._calls.queued:
-                self._is_last_turn, self._hooks.denial_reason = True, "No turns are left."
-            remaining["max_turns"] = max(self._user_options.max_turns - turns, 1)
-        if self._user_options.max_budget_usd is not None:
-            recorded_costs = [part.usd for part in self._past_parts if part.usd is not None]
-            # Old releases only: if a part has no cost, use Claude's running total.
-            spent = (
-                sum(recorded_costs)
-                if len(recorded_costs) == len(self._past_parts)
-                else self._past_parts[-1].result.total_cost_usd or 0
-            )
-            remaining["max_budget_usd"] = max(
-                self._user_options.max_budget_usd - spent, 1e-9
-            )  # Claude requires a positive budget.
+        if options.max_turns:
+            remaining["max_turns"] = max(options.max_turns - self._used_turns(), 1)
+        if options.max_budget_usd is not None:
+            remaining["max_budget_usd"] = max(options.max_budget_usd - _cost_of(self._past_parts), _MIN_BUDGET_USD)
         return remaining
 
     async def _run(self) -> Part:
@@ -392,21 +427,21 @@ class _ClaudeProcess:
             is_explained = self._continues_turn and results and results[-1].is_error
             if not is_explained:
                 raise
-            if not self._is_last_turn:
+            if not self._is_out_of_turns:
                 result_error = error if isinstance(error, ResultError) else None
                 raise session_error(
                     combine_results([*earlier_results, results[-1]]), self._user_options, result_error
                 ) from None
         finally:
             self._sender.end_draft()
-            self._usd, tokens = (
-                spent_in(results[-1], earlier_results, is_new=self._is_new_session) if results else (0, 0)
-            )
+            if results:
+                self._usd, tokens = spent_in(results[-1], earlier_results, is_new=self._is_new_session)
+            else:
+                self._usd = tokens = 0
             current_step().spend(usd=self._usd, tokens=tokens)
         # `duration_api_ms` is a running total, so it grows only if this process has asked the model.
-        has_response = results and results[-1].duration_api_ms > (
-            earlier_results[-1].duration_api_ms if earlier_results else 0
-        )
+        earlier_api_ms = earlier_results[-1].duration_api_ms if earlier_results else 0
+        has_response = results and results[-1].duration_api_ms > earlier_api_ms
         if has_response and not tokens:
             warn_of_missing_usage(self._user_options.model)
 
@@ -416,7 +451,7 @@ class _ClaudeProcess:
             raise failure
         if not self._results:
             raise RuntimeError("the session ended without a result")
-        if self._is_last_turn:
+        if self._is_out_of_turns:
             raise session_error(
                 combine_results([*earlier_results, out_of_turns(self._results[-1])]), self._user_options
             )
@@ -429,6 +464,7 @@ class _ClaudeProcess:
         itself.
         """
         for call in self._calls.checked:
+            # A held call that no longer waits got its result from Claude itself, or from a hook of the user's.
             is_refused = call.is_held and not (call.is_waiting or call.record.fields["hooks"])
             if is_refused:
                 warn(f"Claude has refused a call of {call.tool} itself, so nobody was asked about it", in_steps=True)
@@ -470,7 +506,7 @@ class _ClaudeProcess:
         )
 
     def _make_part(self, result: ResultMessage) -> Part:
-        return Part(result, self._transcript.added, self._turns.count, self._usd, directory=self._calls.directory)
+        return Part(result, self._transcript.added, self._responses.count, self._usd, directory=self._calls.directory)
 
     def _call_to_approve(self, result: ResultMessage) -> TranscriptCall | None:
         """Return the waiting call to ask people about next, or None if the policy has deferred none.
@@ -481,10 +517,11 @@ class _ClaudeProcess:
         deferred, waiting = result.deferred_tool_use, self._hooks.waiting_calls()
         if deferred and any(call.id == deferred.id for call in waiting):
             return next(call for call in (*self._transcript.calls, *waiting) if call in waiting)
-        return next(
-            (call for call in self._calls.queued[:1] if call.is_waiting and (not deferred or deferred.id == call.id)),
-            None,
-        )
+        if not self._calls.queued:
+            return None
+        first_queued = self._calls.queued[0]
+        stopped_for_other = deferred is not None and deferred.id != first_queued.id
+        return first_queued if first_queued.is_waiting and not stopped_for_other else None
 
     def _owes_prompt(self) -> bool:
         """Return whether Claude has stopped while finishing the resumed call's turn, before it reached the prompt."""
@@ -492,59 +529,73 @@ class _ClaudeProcess:
 
     async def _read_messages(self) -> None:
         """Start the process, and handle its messages until it ends or must be stopped."""
-        hooks, transcript, background_tasks = self._hooks, self._transcript, set[str]()
-        is_in_turn = self._calls.resumed or self._is_before_request
-        sends_prompt = self._must_send_prompt and not self._calls.queued
-        # In the middle of a turn, Claude continues by itself. Otherwise it needs a prompt, the user's or ours.
-        prompt = self._turn.prompt if sends_prompt else _no_prompts() if is_in_turn else CONTINUE_PROMPT
+        hooks, transcript = self._hooks, self._transcript
+        background_tasks: set[str] = set()
+        prompt = self._choose_prompt()
         # Only a cancellation makes `query` stop its process before it returns. Rescheduling this timeout causes one.
         stop = asyncio.timeout(None)
         try:
             async with stop:
                 async for message in query(prompt=prompt, options=self._process_options()):
-                    kind, data = (message.subtype, message.data) if isinstance(message, SystemMessage) else ("", {})
-                    if kind in ("task_started", "task_notification"):
-                        (background_tasks.add if kind == "task_started" else background_tasks.discard)(data["task_id"])
-                    # Claude sends ``init`` whenever it begins a turn.
-                    hooks.is_prompted |= kind == "init"
+                    _track_background_tasks(message, background_tasks)
+                    begins_turn = isinstance(message, SystemMessage) and message.subtype == "init"
+                    if begins_turn:
+                        hooks.note_prompted()
                     try:
                         if not (transcript.is_closed or self._calls.is_deferral_notice(message)):
                             await self._handle_message(message)
                     except Exception as error:  # noqa: BLE001 - raised when the process has ended
-                        hooks.failure, transcript.is_closed = error, True
+                        hooks.note_failure(error)
+                        transcript.close()
                     # Once the transcript is closed, wait for a normal exit, unless Claude would keep working or a
                     # callback has failed.
-                    if (
-                        transcript.is_closed
-                        and (background_tasks or kind == "init" or hooks.failure)
-                        and stop.when() is None
-                    ):
+                    cannot_wait_for_exit = background_tasks or begins_turn or hooks.failure
+                    is_stopping = stop.when() is not None
+                    if transcript.is_closed and cannot_wait_for_exit and not is_stopping:
                         stop.reschedule(0)
         except TimeoutError:
             if not stop.expired():
                 raise
 
+    def _choose_prompt(self) -> str | AsyncIterator[Any]:
+        """Return what to send to the process: the user's prompt, nothing, or `CONTINUE_PROMPT`."""
+        if self._must_send_prompt and not self._calls.queued:
+            return self._turn.prompt
+        # In the middle of a turn, Claude continues by itself.
+        if self._calls.resumed or self._is_before_request:
+            return _no_prompts()
+        return CONTINUE_PROMPT
+
     async def _handle_message(self, message: Message) -> None:
         """Record, count and stream a message from Claude, and pass it to the user's `on_message`."""
         await self._calls.store_results(message)
-        self._turns.note(message)
+        self._responses.note(message)
         self._sender.send_message(message)
         if isinstance(message, ResultMessage):
             # Report the call that people will be asked about, which may not be the one that Claude names.
             if (call := self._call_to_approve(message)) and not message.is_error:
                 deferred = DeferredToolUse(call.id, call.tool, call.record.fields["input"])
                 message = replace(message, deferred_tool_use=deferred, stop_reason="tool_deferred", result="")
-            self._results.append(self._turns.with_recovered(message))
+            self._results.append(self._responses.with_recovered(message))
             # The turn is suspended, so ignore what follows. The end of a background task would make Claude begin
             # another turn.
-            self._transcript.is_closed = bool(call or self._calls.queued)
+            if call or self._calls.queued:
+                self._transcript.close()
         is_wanted = self._user_options.include_partial_messages or not isinstance(message, StreamEvent)
-        if (
-            is_wanted
-            and self._turn.on_message
-            and inspect.isawaitable(callback_result := self._turn.on_message(message))
-        ):
-            await callback_result
+        if is_wanted and self._turn.on_message:
+            callback_result = self._turn.on_message(message)
+            if inspect.isawaitable(callback_result):
+                await callback_result
+
+
+def _track_background_tasks(message: Message, task_ids: set[str]) -> None:
+    """Add the background task whose start a message reports to `task_ids`, or remove the one whose end it reports."""
+    if not isinstance(message, SystemMessage):
+        return
+    if message.subtype == "task_started":
+        task_ids.add(message.data["task_id"])
+    elif message.subtype == "task_notification":
+        task_ids.discard(message.data["task_id"])
 
 
 async def _no_prompts() -> AsyncIterator[Any]:
@@ -552,3 +603,21 @@ async def _no_prompts() -> AsyncIterator[Any]:
     no_prompts: tuple[Any, ...] = ()
     for prompt in no_prompts:
         yield prompt
+
+
+def _cost_of(parts: list[Part]) -> float:
+    """Return what the steps of a turn have cost so far, in USD."""
+    costs = [part.usd for part in parts if part.usd is not None]
+    if len(costs) == len(parts):
+        return sum(costs)
+    # Old releases only: a part has no cost, so use Claude's running total.
+    return parts[-1].result.total_cost_usd or 0
+
+
+def _directory_of_old_part(part: Part, main_entries: list[Any]) -> str:
+    """Old releases only: return the missing `Part.directory`, from the ``cwd`` of the part's first and last entries.
+
+    `main_entries`, the whole main file, is used if the part has no entries in that file.
+    """
+    directories = [entry["cwd"] for entry in part.entries.get(MAIN_FILE, main_entries) if "cwd" in entry] or ["."]
+    return os.path.relpath(directories[-1], directories[0])

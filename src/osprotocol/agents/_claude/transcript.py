@@ -28,7 +28,9 @@ from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._calls import CallRecord
 
 Entries = dict[str, list[Any]]
-"""The entries of a session, by file name. The main file has the empty name, and the others belong to subagents."""
+"""The entries of a session, by file name."""
+MAIN_FILE = ""
+"""The name of the main agent's file in `Entries`. All other files belong to subagents."""
 FOR_CALLER = "osprotocol-deferred-for-caller"
 """The type of our entry which says that the user's own hook has deferred a call, so that a later turn may resume it."""
 _COPIED_FIELDS = ("sessionId", "timestamp", "cwd", "version", "isSidechain")
@@ -40,7 +42,7 @@ class TranscriptCall:
     """A tool call in the transcript.
 
     Attributes:
-        file: the name of its file; empty for the main agent.
+        file: the name of its file.
         response: the ``uuid`` of the entry that contains the call.
         index: the index among that entry's calls. With `response`, it identifies the call.
         id: the model's id for the call, which may not be unique.
@@ -66,7 +68,12 @@ class TranscriptCall:
     @cached_property
     def record(self) -> CallRecord:
         """The call's record in the journal. `calls.py` lists its fields."""
-        return CallRecord.in_step(self.response, self.index, "", None)
+        return CallRecord.in_step(self.response, self.index, tool="", arguments=None)
+
+    @property
+    def is_of_subagent(self) -> bool:
+        """Whether a subagent has made the call, instead of the main agent."""
+        return self.file != MAIN_FILE
 
     @property
     def is_held(self) -> bool:
@@ -126,40 +133,61 @@ class SessionTranscript(SessionStore):
         added: the entries that this step has added, in any of its tries.
         calls: the tool calls in `files`.
         session: the id of the session; empty until it is known.
-        grown: an event that is set whenever entries are added.
         is_copy: whether Claude must work on a temporary copy, which the SDK makes from `load`. That is needed if the
             local file is not as this run has left the session.
         is_closed: whether Claude's further entries are dropped, because they must not become part of the conversation.
+        _grown: an event that is set whenever entries are added.
         _record_count: how many records with entries the journal has for this step.
         _last_batch: the list that was last passed to `append`.
         _unstored: the added entries that are not yet in the journal.
     """
 
     def __init__(self, options: ClaudeAgentOptions, step: object) -> None:
-        self._user_store, self._step, self._record_count = options.session_store, step, 0
-        self._project, env = project_key_for_directory(options.cwd), os.environ | options.env
-        self._folder = Path(env.get("CLAUDE_CONFIG_DIR") or Path(env.get("HOME") or Path.home(), ".claude"), "projects")
+        self._user_store = options.session_store
+        self._step = step
+        self._record_count = 0
+        self._project = project_key_for_directory(options.cwd)
+        env = os.environ | options.env
+        config_folder = env.get("CLAUDE_CONFIG_DIR") or Path(env.get("HOME") or Path.home(), ".claude")
+        self._folder = Path(config_folder, "projects")
         self._last_batch: list[Any] | None = None
         self._unstored: Entries = {}
-        self.files: Entries = {"": []}
+        self.files: Entries = {MAIN_FILE: []}
         self.added: Entries = {}
         self.calls: list[TranscriptCall] = []
-        self.session, self.grown = "", asyncio.Event()
-        self.is_copy = self.is_closed = False
+        self.session = ""
+        self.is_copy = False
+        self.is_closed = False
+        self._grown = asyncio.Event()
         while stored := self._next_record().fields:
-            self.session, self._record_count = stored["session"], self._record_count + 1
+            self.session = stored["session"]
+            self._record_count += 1
             for name, entries in stored["entries"].items():
                 self.added.setdefault(name, []).extend(entries)
 
     def _next_record(self) -> CallRecord:
         """Return the next of the step's numbered records. Its fields are empty unless an earlier try has stored it."""
-        return CallRecord.in_step(self._step, self._record_count, "transcript", None)
+        return CallRecord.in_step(self._step, self._record_count, tool="transcript", arguments=None)
 
     def store_new_entries(self) -> None:
         """Store the new entries in the journal. They become durable with the run's next write."""
         if self._unstored:
             self._next_record().update(session=self.session, entries=self._unstored)
-            self._unstored, self._record_count = {}, self._record_count + 1
+            self._unstored = {}
+            self._record_count += 1
+
+    def close(self) -> None:
+        """Drop Claude's further entries, because the turn is suspended or has failed. This is final."""
+        self.is_closed = True
+
+    async def wait_for_entries(self) -> None:
+        """Wait until entries are added, or `wake_waiters` is called."""
+        self._grown.clear()
+        await self._grown.wait()
+
+    def wake_waiters(self) -> None:
+        """End the current calls of `wait_for_entries`."""
+        self._grown.set()
 
     async def newest_session(self) -> str:
         """Return the id of the session that `continue_conversation` continues, or an empty string if there is none."""
@@ -183,15 +211,15 @@ class SessionTranscript(SessionStore):
         """
         self.session = session
         home = await self._read_home()
-        home_uuids, turn_entries = _uuids(home), [entry for part in (*parts, self.added) for entry in part.get("", ())]
+        home_uuids = _uuids(home)
+        turn_entries = [entry for part in (*parts, self.added) for entry in part.get(MAIN_FILE, ())]
+        turn_uuids = _uuids(turn_entries)
+        leading_metadata = list(takewhile(lambda entry: "uuid" not in entry, turn_entries))
         # The earlier conversation is the home, plus those steps of earlier turns that the home lacks.
-        earlier_entries = home + [
-            entry for part in turns if _uuids(part.get("", [])) - home_uuids for entry in part[""]
-        ]
-        turn_uuids, leading_metadata = (
-            _uuids(turn_entries),
-            list(takewhile(lambda entry: "uuid" not in entry, turn_entries)),
-        )
+        earlier_entries = list(home)
+        for part in turns:
+            if _uuids(part.get(MAIN_FILE, [])) - home_uuids:
+                earlier_entries += part[MAIN_FILE]
         # Cut it off where this turn begins, because from there on only the journal counts.
         earlier_entries = [
             entry
@@ -199,15 +227,29 @@ class SessionTranscript(SessionStore):
             if entry not in leading_metadata
         ]
         # The first message of this turn must find its predecessor.
-        if turn_uuids and turn_entries[len(leading_metadata)].get("parentUuid") not in {None, *_uuids(earlier_entries)}:
+        parent_uuid = turn_entries[len(leading_metadata)].get("parentUuid") if turn_uuids else None
+        if parent_uuid is not None and parent_uuid not in _uuids(earlier_entries):
             raise FileNotFoundError(
                 f"The earlier turns of Claude's session {session} are not on this machine. "
                 "Share CLAUDE_CONFIG_DIR or a session_store between the workers, and retry the run"
             )
-        for part in ({"": earlier_entries}, *parts, self.added):
+        for part in ({MAIN_FILE: earlier_entries}, *parts, self.added):
             for name, entries in part.items():
                 self._index(name, entries)
-        self.is_copy = bool(turn_uuids) and _uuids(self.files[""]) != home_uuids
+        self.is_copy = bool(turn_uuids) and _uuids(self.files[MAIN_FILE]) != home_uuids
+
+    def choose_copy(self, *, is_repeated: bool, has_file_checkpoints: bool) -> None:
+        """Revise `is_copy` for a turn that continues. Call this after `open`, once our own entries are written.
+
+        Args:
+            is_repeated: whether the step has had an earlier try.
+            has_file_checkpoints: whether Claude keeps checkpoints of files, which do not work with a temporary copy.
+        """
+        if has_file_checkpoints:
+            self.is_copy = False
+        elif is_repeated or self.added:
+            # The process of an earlier try may still be writing to the local file.
+            self.is_copy = True
 
     def executed_calls(self, parts: list[Entries]) -> list[TranscriptCall]:
         """Return the calls whose tools have run, in this step or in the earlier steps that added `parts`."""
@@ -223,11 +265,10 @@ class SessionTranscript(SessionStore):
             results = blocks_of(entry, "tool_result")
             attachment = entry.get("attachment", {})
             for call in open_calls:
-                call.is_deferred |= (attachment.get("type"), attachment.get("toolUseID")) == (
-                    "hook_deferred_tool",
-                    call.id,
-                )
-                call.is_for_caller |= (entry.get("type"), entry.get("id")) == (FOR_CALLER, call.id)
+                if attachment.get("type") == "hook_deferred_tool" and attachment.get("toolUseID") == call.id:
+                    call.is_deferred = True
+                if entry.get("type") == FOR_CALLER and entry.get("id") == call.id:
+                    call.is_for_caller = True
                 result = next((block for block in results if block["tool_use_id"] == call.id), None)
                 call.is_open = result is None and not is_prompt(entry)
                 if result is not None:
@@ -246,21 +287,26 @@ class SessionTranscript(SessionStore):
         self._index(name, entries)
         for files in (self.added, self._unstored):
             files.setdefault(name, []).extend(entries)
-        self.grown.set()
+        self.wake_waiters()
 
     def write(self, *, is_ours: bool = True, **fields: Any) -> None:
         """Append an entry of our own making to the main file, linked to the last entry.
 
         With `is_ours` False, the entry completes an earlier turn, so it is not stored with this step.
         """
-        last = next((entry for entry in reversed(self.files[""]) if "uuid" in entry), {"uuid": None})
+        last = next((entry for entry in reversed(self.files[MAIN_FILE]) if "uuid" in entry), {"uuid": None})
         copied_fields = {name: last.get(name) for name in _COPIED_FIELDS}
         chained = copied_fields | {"parentUuid": last["uuid"], "uuid": random_uuid()}
-        (self._add if is_ours else self._index)("", [fields if fields["type"] == FOR_CALLER else chained | fields])
+        # Our `FOR_CALLER` entry is bookkeeping, so it is not part of the chain.
+        new_entry = fields if fields["type"] == FOR_CALLER else chained | fields
+        if is_ours:
+            self._add(MAIN_FILE, [new_entry])
+        else:
+            self._index(MAIN_FILE, [new_entry])
 
     def defer(self, call: TranscriptCall) -> None:
         """Make Claude resume this call. Claude resumes the call that was deferred last, so add a deferral if needed."""
-        attachments = [entry.get("attachment", {}) for entry in self.files[""]]
+        attachments = [entry.get("attachment", {}) for entry in self.files[MAIN_FILE]]
         deferred_ids = [
             attachment["toolUseID"] for attachment in attachments if attachment.get("type") == "hook_deferred_tool"
         ]
@@ -280,27 +326,32 @@ class SessionTranscript(SessionStore):
         The user's store gets the missing entries, and a local file is rewritten. A local file that has entries which we
         lack has *diverged*. It is replaced only with `may_replace`, and is then kept as a backup.
         """
-        home, entries = await self._read_home(), self.files[""]
+        home, entries = await self._read_home(), self.files[MAIN_FILE]
         home_uuids, our_uuids = _uuids(home), _uuids(entries)
-        if _uuids(before := list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))):
+        before = list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))
+        if _uuids(before):
             # Claude resumed the session by its title or path, so `open` could not read its beginning.
             entries = before + entries
         missing = [entry for entry in entries if "uuid" in entry and entry["uuid"] not in home_uuids]
         # Our `FOR_CALLER` entry has no uuid. If it is saved, it is last in the home, or followed only by the entry from
         # `_resume_marker`.
-        missing += [entry for entry in entries[-1:] if entry.get("type") == FOR_CALLER and entry not in home[-2:]]
+        if entries and entries[-1].get("type") == FOR_CALLER and entries[-1] not in home[-2:]:
+            missing.append(entries[-1])
+        if self._user_store is not None:
+            if missing:
+                await self._user_store.append(self._key(), missing + self._resume_marker())
+            return
         has_diverged = bool(home_uuids - _uuids(entries))
-        if self._user_store is not None and missing:
-            await self._user_store.append(self._key(), missing + self._resume_marker())
-        elif self._user_store is None and (may_replace if has_diverged else missing):
-            await asyncio.to_thread(self._replace_local_file, entries + self._resume_marker(), has_diverged)
+        must_write = may_replace if has_diverged else bool(missing)
+        if must_write:
+            await asyncio.to_thread(self._replace_local_file, entries + self._resume_marker(), keeps_old=has_diverged)
 
     def _resume_marker(self) -> list[Any]:
         """Return a list with the entry that makes Claude resume after our last message, or an empty list.
 
         Claude resumes at the message that the ``last-prompt`` entry names, and writes that entry only now and then.
         """
-        last_uuids = [entry["uuid"] for entry in self.files[""] if "uuid" in entry][-1:]
+        last_uuids = [entry["uuid"] for entry in self.files[MAIN_FILE] if "uuid" in entry][-1:]
         return [{"type": "last-prompt", "leafUuid": uuid, "sessionId": self.session} for uuid in last_uuids]
 
     async def _read_home(self) -> list[Any]:
@@ -332,7 +383,7 @@ class SessionTranscript(SessionStore):
                     entries.append(json.loads(line))
         return entries
 
-    def _replace_local_file(self, entries: list[Any], keeps_old: bool) -> None:
+    def _replace_local_file(self, entries: list[Any], *, keeps_old: bool) -> None:
         """Replace the local file atomically. With `keeps_old`, the previous file is kept with the suffix ``.old``."""
         path = self._path()
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -346,26 +397,26 @@ class SessionTranscript(SessionStore):
     async def append(self, key: Any, entries: list[Any]) -> None:
         """Receive a batch of new entries from the SDK, and pass them on to the user's store."""
         if key["session_id"] != self.session:  # a new session or a fork, which Claude writes from its beginning
-            self.session, self.files = key["session_id"], {"": []}
+            self.session, self.files = key["session_id"], {MAIN_FILE: []}
             self.calls, self.added, self._unstored = [], {}, {}
         # A closed transcript still accepts the entry in which Claude keeps the session's cost.
         accepted = [self._corrected(entry) for entry in entries if not self.is_closed or entry["type"] == "cost-state"]
         if entries is not self._last_batch:  # the SDK repeats a batch if the user's store fails
             self._last_batch = entries
-            self._add(key.get("subpath") or "", accepted)
+            self._add(key.get("subpath") or MAIN_FILE, accepted)
         if self._user_store is not None and accepted:
             await self._user_store.append(self._key(key), accepted)
 
     async def load(self, key: Any) -> list[Any] | None:
         """Return the entries from which the SDK resumes a file, or None to let Claude use its local file."""
-        name = key.get("subpath") or ""
+        name = key.get("subpath") or MAIN_FILE
         if self.is_copy and self.files.get(name):
-            return self.files[name] + ([] if name else self._resume_marker())
+            return self.files[name] + (self._resume_marker() if name == MAIN_FILE else [])
         return None if self._user_store is None else await self._user_store.load(self._key(key))
 
     async def list_subkeys(self, key: Any) -> list[str]:
         """Return the names of the subagents' files, for the SDK to `load`."""
-        names = set(self.files) - {""}
+        names = set(self.files) - {MAIN_FILE}
         if self._user_store is not None and hasattr(self._user_store, "list_subkeys"):
             with suppress(NotImplementedError):
                 names.update(await self._user_store.list_subkeys(self._key(key)))

@@ -54,6 +54,7 @@ from pydantic_core import to_jsonable_python
 
 from osprotocol._runtime.adapters import PastOperation
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
+from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._decisions import CallDecision
 from osprotocol.agents._hosted import (
     as_step,
@@ -106,14 +107,19 @@ def _output_item(make: Callable[..., Any], /, *args: Any, **options: Any) -> Any
     The SDK calls that method (`make`) with a call and its output, to build the item for the model and the session.
     Hooks, guardrails and the run's result see the output without the notice.
     """
-    item, active_scope = make(*args, **options), current_scope()
+    output_item = make(*args, **options)
+    scope = current_scope()
+    if scope is None:
+        return output_item
+    call_id = output_item["call_id"]
     # The output, `args[1]`, has passed its guardrails, so it may be streamed or saved if the run stops.
-    if active_scope is not None and len(args) > 1:
-        active_scope.outputs.setdefault(item["call_id"], args[1])
-    if active_scope is not None and (notice := active_scope.notices.pop(item["call_id"], "")):
-        prefix: Any = notice if isinstance(item["output"], str) else [{"type": "input_text", "text": notice}]
-        item["output"] = prefix + item["output"]
-    return item
+    if len(args) > 1:
+        scope.outputs.setdefault(call_id, args[1])
+    if notice := scope.notices.pop(call_id, ""):
+        output = output_item["output"]
+        prefix: Any = notice if isinstance(output, str) else [{"type": "input_text", "text": notice}]
+        output_item["output"] = prefix + output
+    return output_item
 
 
 def _runner_timeout(scope: AgentScope, tool: FunctionTool, seconds: float | None) -> float | None:
@@ -195,12 +201,13 @@ class _ToolStep(StepCodec[_OutputAndUsage]):
                 return await awaited(body()), {}
             # Each call has its own `ToolContext`, but concurrent calls share one `Usage`. Give this call a private
             # copy, to measure only its own additions. They reach the shared object after the step, on replay too.
-            usage, before = context.usage, _copy_usage(context.usage)
-            context.usage = _copy_usage(usage)
+            shared_usage = context.usage
+            before = _copy_usage(shared_usage)
+            context.usage = _copy_usage(shared_usage)
             try:
                 return await awaited(body()), _added_usage(before, context.usage)
             finally:
-                context.usage = usage
+                context.usage = shared_usage
 
         shared = {"context": context.context}
         try:
@@ -266,11 +273,10 @@ class _ToolStep(StepCodec[_OutputAndUsage]):
 
     def dump_error(self, error: Exception) -> Any:
         """Return the model's text for an error that has one, or None to store the error in the default way."""
-        return (
-            {_OUTPUT: dump_tagged(self.reported_error[1])}
-            if self.reported_error and self.reported_error[0] is error
-            else None
-        )
+        if self.reported_error is None:
+            return None
+        reported_error, text = self.reported_error
+        return {_OUTPUT: dump_tagged(text)} if reported_error is error else None
 
     def load_error(self, data: Any) -> Exception:
         return _Reported(load_tagged(data[_OUTPUT]))
@@ -279,7 +285,7 @@ class _ToolStep(StepCodec[_OutputAndUsage]):
 def _is_plain(value: Any) -> bool:
     """Return whether a value survives JSON unchanged, and cannot be mistaken for an envelope."""
     if type(value) is dict:
-        return all(type(key) is str and key != _OUTPUT and _is_plain(item) for key, item in value.items())
+        return all(type(key) is str and key != _OUTPUT and _is_plain(member) for key, member in value.items())
     if type(value) is list:
         return all(map(_is_plain, value))
     return value is None or type(value) in (str, int, bool) or (type(value) is float and math.isfinite(value))
@@ -331,41 +337,53 @@ class _FunctionToolProxy(Proxy):
             return await self._target(context, text)
         tool = self._owner
         call = ToolCall.from_text(tool.name, context.tool_call_id, text, tool)
-        agent_name, record = _agent_name_of(tool), self._scope.record_of(call)
+        agent_name = _agent_name_of(tool)
+        record = self._scope.record_of(call)
         # An input guardrail rejected this call in an earlier pass. That stands even if a deploy has removed the
         # guardrail.
         if (rejection := earlier_rejection(record)) is not None:
             return await _exempt_from_schema(tool, context, rejection, is_denied=True)
         step = _ToolStep(self._scope, call, context, getattr(tool, "__wrapped__", None))
-        # This function looks up whether the call has already begun. An agent runs in a `ctx.host` instead of a step.
+        # An agent runs in a `ctx.host` instead of a step.
         find_execution = step.records if agent_name is None else partial(host_records, call.id)
+        decision = await self._decide(call, find_execution)
+        if decision.arguments != call.arguments:
+            # An approver has edited the arguments. `_output_item` passes the notice on to the model.
+            text = json.dumps(decision.arguments)
+            self._scope.notices[call.id] = decision.notice
+        if not decision.allowed:
+            return await self._finish(context, record, decision.notice, is_denied=True)
+        if agent_name is not None:
+            return as_filtered(record, tool, await self._run_agent(agent_name, context, text, decision))
+        output = await step.run(
+            lambda: self._invoke(step, _with_arguments(context, text), text),
+            decision.arguments,
+            is_filtered=bool(tool.tool_output_guardrails),
+        )
+        note_finished_call(server_of(tool))
+        return await self._finish(context, record, output, is_denied=False)
+
+    async def _decide(self, call: ToolCall, find_execution: Callable[[], list[PastOperation]]) -> CallDecision:
+        """Return whether a call may run, and with which arguments. This waits for people if the policy asks them.
+
+        `find_execution` returns the journal's records of the call, which show whether it has already begun.
+        """
         decision = await self._scope.permit(call, find_execution)
         # A guardrail that allowed the call at first may object on replay. That stops the call if it has not begun.
         if decision.allowed and (objection := objection_to(self._scope, call, find_execution)) is not None:
-            decision = CallDecision(False, call.arguments, objection)
-        # An approver has edited the arguments. `_output_item` passes the notice on to the model.
-        if decision.arguments != call.arguments:
-            text, self._scope.notices[call.id] = json.dumps(decision.arguments), decision.notice
-        if not decision.allowed:
-            output = decision.notice
-        elif agent_name is not None:
-            return as_filtered(record, tool, await self._run_agent(agent_name, context, text, decision))
-        else:
-            is_filtered = bool(tool.tool_output_guardrails)
-            output = await step.run(
-                lambda: self._invoke(step, _with_arguments(context, text), text),
-                decision.arguments,
-                is_filtered=is_filtered,
-            )
-            note_finished_call(server_of(tool))
+            return CallDecision(allowed=False, arguments=call.arguments, notice=objection)
+        return decision
+
+    async def _finish(self, context: ToolContext[Any], record: CallRecord, output: Any, *, is_denied: bool) -> Any:
+        """Return what the SDK gets for a call, given the tool's output or, with `is_denied`, the notice of a denial."""
+        tool = self._owner
         # If an output guardrail replaced this output and was removed since, use its recorded replacement.
         filtered_output = as_filtered(record, tool, output)
+        is_replaced = filtered_output is not output
         # Keep the output in case the run stops, unless guardrails have yet to check it.
         if not tool.tool_output_guardrails:
-            self._scope.outputs[call.id] = filtered_output
-        return await _exempt_from_schema(
-            tool, context, filtered_output, is_denied=not decision.allowed or filtered_output is not output
-        )
+            self._scope.outputs[context.tool_call_id] = filtered_output
+        return await _exempt_from_schema(tool, context, filtered_output, is_denied=is_denied or is_replaced)
 
     async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
         """Call the real tool, with its timeout and error handling. This is the body of the step."""
@@ -379,24 +397,23 @@ class _FunctionToolProxy(Proxy):
         The call is not a step, because the inner agent makes its own steps. If that agent stops for an approval, the
         SDK calls the tool again after the decision, and the second call continues with the same inner scope.
         """
-        outer, tool_and_call_id = self._scope, (self._owner.name, context.tool_call_id)
-        reject_limit(
-            tool_and_call_id[0], outer.options.tools.get(tool_and_call_id[0], {}).get("limit"), "it runs an agent"
-        )
-        inner = outer.interrupted.pop(tool_and_call_id, None) or AgentScope(outer.options, agent)
+        outer = self._scope
+        tool_name, call_id = self._owner.name, context.tool_call_id
+        reject_limit(tool_name, outer.options.tools.get(tool_name, {}).get("limit"), "it runs an agent")
+        inner = outer.interrupted.pop((tool_name, call_id), None) or AgentScope(outer.options, agent)
         inner.expect_runner()
 
         async def run() -> Any:
             scope_variable.set(inner)
             return await self._target(context, text)
 
-        output = await current_context().host(run(), key=context.tool_call_id)
+        output = await current_context().host(run(), key=call_id)
         inner.finish()
         if inner.result is not None and inner.result.interruptions:
-            outer.interrupted[tool_and_call_id] = inner
-            outer.grant(*tool_and_call_id, decision)  # Let the SDK's second call pass without a new approval.
+            outer.interrupted[tool_name, call_id] = inner
+            outer.grant(tool_name, call_id, decision)  # Let the SDK's second call pass without a new approval.
         elif not self._owner.tool_output_guardrails:
-            outer.outputs[context.tool_call_id] = output
+            outer.outputs[call_id] = output
         return output
 
 
@@ -417,8 +434,8 @@ def _with_raised_errors(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
     """Return a copy of a tool that raises the errors that its step must see, to retry or to pause a limit.
 
     The SDK passes a tool's error to the tool's failure function. It gives the model the returned text, or raises the
-    error if the function returns None. The copy's failure function saves the text in ``step.report`` and returns None,
-    so that the model gets the text only after the last try.
+    error if the function returns None. The copy's failure function saves the text in ``step.reported_error`` and returns
+    None, so that the model gets the text only after the last try.
     """
 
     async def note(context: RunContextWrapper[Any], error: Exception) -> Any:

@@ -14,7 +14,7 @@ The hooks of `Durable` in `agents/pydantic_ai.py` call `Approvals` in this order
 5. `confirm_arguments`, with a call's final arguments.
 
 An *output function* receives the agent's final output. It cannot be deferred, so `allowed_output` waits for the
-decision in place.
+decision in place. The rules for journals of release 0.1 are in the functions at the end of the file.
 """
 
 from __future__ import annotations
@@ -83,8 +83,11 @@ class Approvals:
         Stop the run if the journal has a call of a tool that the agent no longer has.
         """
         run = run_of(ctx)
-        for call in calls if is_replaying() else ():
-            tool, history = ctx.tools.get(call.tool_name), self._history(run, call.tool_name, call.tool_call_id)
+        if not is_replaying():
+            return
+        for call in calls:
+            tool = ctx.tools.get(call.tool_name)
+            history = self._history(run, call.tool_name, call.tool_call_id)
             if tool is None:
                 stop_if_removed(call.tool_name, call.args_as_dict(), history)
             elif call.tool_name in run.marked_tools and history.has_begun and not history.questions:
@@ -99,23 +102,26 @@ class Approvals:
             ApprovalRequired: the call needs a decision, which `decide_deferred` will make.
             ToolFailed: something else has approved the call, but the policy or its approvers do not.
         """
-        policy, run, call_key = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
-        is_repeated = (guards := guards_of(ctx)) is not None and guards.repeats(_as_json(args))
+        run, call_key = run_of(ctx), _call_key(ctx, call)
+        guards = guards_of(ctx)
+        is_repeated = guards is not None and guards.note_check(_as_json(args))
         if call_key in run.decided or is_repeated:
             return  # `decide_deferred` has allowed the call, or this repeats a try that was allowed.
-        # `ctx.tool_call_approved` here means that something other than `decide_deferred` has approved the call.
-        policy_applies = callable(policy) or (ctx.tool_call_approved and has_rule(policy, call.tool_name))
-        if callable(policy) and run.is_from_old_release and not ctx.tool_call_approved:
-            # Old releases only: 0.1 held every call under a policy function, and its journals have the steps in that
-            # order.
+        # From here on, an approval comes from something other than `decide_deferred`.
+        is_approved_elsewhere = ctx.tool_call_approved
+        if not is_approved_elsewhere and _held_every_call(run, self._policy):
             raise ApprovalRequired
-        # The policy has nothing to decide here. A verdict is still needed, since an earlier pass may have stored a
-        # stricter one.
-        if not (policy_applies or (call.tool_name in run.marked_tools and not ctx.tool_call_approved)):
-            policy = ALLOW_ALL
+        if callable(self._policy):
+            policy_applies = True
+        elif is_approved_elsewhere:
+            policy_applies = has_rule(self._policy, call.tool_name)
+        else:
+            policy_applies = call.tool_name in run.marked_tools
+        # Even if the policy has nothing to decide, a verdict is needed: an earlier pass may have stored a stricter one.
+        policy = self._policy if policy_applies else ALLOW_ALL
         arguments, _ = _shown_arguments(call, _as_json(args), tool.parameters_json_schema)
         verdict = self._verdict(ctx, policy, call, arguments, is_guarded=False)
-        if not ctx.tool_call_approved and not isinstance(verdict.rule, Allow):
+        if not is_approved_elsewhere and not isinstance(verdict.rule, Allow):
             run.held[call_key] = verdict
             raise ApprovalRequired
         # An approval from the user's own handler, or from `deferred_tool_results`, does not replace the approvers whom
@@ -133,26 +139,29 @@ class Approvals:
             ToolFailed: the changed call is not allowed.
         """
         run, tool, call_id = run_of(ctx), call.tool_name, call.tool_call_id
-        if (decided := run.decided.pop((ctx.run_step, call_id, tool), None)) is None:
+        if (decided := run.decided.pop(_call_key(ctx, call), None)) is None:
             return
-        (first_verdict, approved), actual = decided, _as_json(args)
+        first_verdict, approved = decided
+        actual = _as_json(args)
         differing = [name for name, value in approved.items() if actual.get(name, value) != value]
         if not differing or not isinstance(first_verdict.rule, Ask) or first_verdict.is_from_old_release:
             return
         expected = _converted(ctx, tool, approved)
         changed = {name: actual[name] for name in differing if actual[name] != expected.get(name)}
-        if changed:
-            host_key, arguments = f"{_host_key(run, call)} changed", approved | changed
-            verdict = CallVerdict(
-                self._policy,
-                tool,
-                arguments,
-                first_verdict.rule,
-                host_key,
-                lambda _: self._history(run, tool, call_id, host_key),
-            )
-            if (decision := await decide(verdict, host_key, None)) is not None and not decision.allowed:
-                raise ToolFailed(decision.notice)
+        if not changed:
+            return
+        host_key = f"{_host_key(run, call)} changed"
+        verdict = CallVerdict(
+            self._policy,
+            tool,
+            approved | changed,
+            current=first_verdict.rule,
+            call=host_key,
+            history=lambda _: self._history(run, tool, call_id, host_key),
+        )
+        decision = await decide(verdict, host_key, None)
+        if decision is not None and not decision.allowed:
+            raise ToolFailed(decision.notice)
 
     def _verdict(
         self, ctx: RunContext[Any], policy: Policy, call: ToolCallPart, arguments: dict[str, Any], *, is_guarded: bool
@@ -163,14 +172,24 @@ class Approvals:
         requirement.
         """
         run, name, call_id = run_of(ctx), call.tool_name, call.tool_call_id
-        held_verdict = run.held.pop((ctx.run_step, call_id, name), None)
+        held_verdict = run.held.pop(_call_key(ctx, call), None)
         if held_verdict is not None and held_verdict.arguments == arguments:
             return held_verdict
-        rule, host_key = current_rule(policy, name, arguments, is_guarded=is_guarded), _host_key(run, call)
-        if run.is_from_old_release and isinstance(rule, Ask) and run.has_next_turn() and not is_host_recorded(host_key):
-            rule = Allow()  # Old releases only: 0.1 made this call without a request, and perhaps without a step.
-        record = run.calls.find(call_of(call)) if (guards := guards_of(ctx)) is None else guards.record
-        return CallVerdict(policy, name, arguments, rule, host_key, lambda _: self._history(run, name, call_id), record)
+        rule = current_rule(policy, name, arguments, is_guarded=is_guarded)
+        host_key = _host_key(run, call)
+        if isinstance(rule, Ask) and _ran_without_request(run, host_key):
+            rule = Allow()
+        guards = guards_of(ctx)
+        record = run.calls.find(call_of(call)) if guards is None else guards.record
+        return CallVerdict(
+            policy,
+            name,
+            arguments,
+            current=rule,
+            call=host_key,
+            history=lambda _: self._history(run, name, call_id),
+            record=record,
+        )
 
     def _history(self, run: AgentRun, tool: str, call_id: str | None, host_key: str | None = None) -> CallHistory:
         """Return what the journal has about a tool call.
@@ -181,9 +200,11 @@ class Approvals:
             call_id: the id of the call.
             host_key: the key of the `ctx.host` in which people are asked. Default: the key that `_host_key` returns.
         """
+        # This `ctx.host` has the approval, and also the execution of a tool with ``durable=False``, which has no step.
+        hosted_records = host_records(host_key or f"{run.label} {call_id}")
         # The step's name lacks the prefixes that toolsets add, so try each suffix: for "db_read", both "db_read" and
-        # "read". A tool with ``durable=False`` has no step, and runs in a `ctx.host` with the same key as the approval.
-        words, hosted_records = tool.split("_"), host_records(host_key or f"{run.label} {call_id}")
+        # "read".
+        words = tool.split("_")
         step_names = (f"{self._agent}.{'_'.join(words[start:])}" for start in range(len(words)))
         steps = [record for name in step_names for record in step_records(name, [[run.label, call_id]])]
         next_turn = step_records(run.model_step, [[run.label, None]]) if run.model_step else []
@@ -198,14 +219,13 @@ class Approvals:
         approvals: dict[str, Any] = {}
         answered_by: dict[str, str] = {}
 
-        async def answer_one(call: ToolCallPart) -> None:
+        async def decide_call(call: ToolCallPart) -> None:
             tool = ctx.tools.get(call.tool_name) or run.called_tools[call.tool_name]
             validated = requests.validated_args.get(call.tool_call_id, {})
             arguments, schema = _shown_arguments(call, validated, tool.parameters_json_schema)
-            # If the policy allows a call that is deferred, the tool itself must have asked for an approval. The
-            # exception is a journal of 0.1, in which a policy function held every call.
-            is_guarded = tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_old_release)
-            if (old_rejection := self._rejection_by_old_release(run, call, tool)) is not None:
+            # If the policy allows a call that is deferred, the tool itself must have asked for an approval.
+            is_guarded = tool.kind == "unapproved" or not _held_every_call(run, self._policy)
+            if (old_rejection := _rejection_by_old_release(run, self._policy, call, tool)) is not None:
                 approvals[call.tool_call_id] = ToolDenied(old_rejection.notice)
                 return
             verdict = self._verdict(ctx, self._policy, call, arguments, is_guarded=is_guarded)
@@ -215,39 +235,15 @@ class Approvals:
             if decision.by:
                 answered_by[call.tool_call_id] = ", ".join(decision.by)
             if decision.allowed:
-                run.decided[ctx.run_step, call.tool_call_id, call.tool_name] = verdict, decision.arguments
+                run.decided[_call_key(ctx, call)] = verdict, decision.arguments
                 edited_arguments = None if decision.arguments == arguments else decision.arguments
                 approvals[call.tool_call_id] = ToolApproved(override_args=edited_arguments)
                 run.notices[call.tool_call_id] = decision.notice
             else:
                 approvals[call.tool_call_id] = ToolDenied(decision.notice)
 
-        await asyncio.gather(*map(answer_one, requests.approvals))
+        await asyncio.gather(*map(decide_call, requests.approvals))
         return requests.build_results(approvals=approvals, answered_by=answered_by)
-
-    def _rejection_by_old_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> CallDecision | None:
-        """Old releases only: return the rejection that 0.1 gave a call, or None if it gave none.
-
-        That release asked nobody about arguments that did not fit the schema before conversion. It told the model that
-        they were invalid, and recorded nothing. A replay must repeat that if the run has continued since.
-        """
-        schema, model_arguments = tool.parameters_json_schema, call.args_as_dict()
-        if (
-            not run.is_from_old_release
-            or problems_of_schema(schema)
-            or not (problems := problems_in(model_arguments, schema))
-        ):
-            return None
-        if is_host_recorded(_host_key(run, call)) or not isinstance(
-            rule_for(self._policy, call.tool_name, model_arguments), Ask
-        ):
-            return None
-        details = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
-        return (
-            CallDecision(False, model_arguments, f"The arguments are not valid: {details}")
-            if run.has_next_turn()
-            else None
-        )
 
     def output_name(self, ctx: RunContext[Any], context: OutputContext, output: Any) -> str | None:
         """Return the name under which the policy and the journal know an output, or None if it needs no step.
@@ -300,9 +296,9 @@ class Approvals:
             self._policy,
             name,
             arguments,
-            rule,
-            host_key,
-            lambda _: self._history(run, name, ctx.tool_call_id, host_key),
+            current=rule,
+            call=host_key,
+            history=lambda _: self._history(run, name, ctx.tool_call_id, host_key),
         )
         decision = await decide(verdict, host_key, schema)
         if decision is None:
@@ -311,14 +307,22 @@ class Approvals:
             raise ModelRetry(decision.notice)
         if decision.arguments == arguments:
             return output
-        assert tool is not None
+        assert tool is not None  # Without a tool there is no schema, so nobody can edit the arguments.
         run.notices[ctx.tool_call_id] = decision.notice
-        assert ctx.tool_manager is not None
-        validator = (ctx.tool_manager.tools or {})[tool.name].args_validator
-        edited = validator.validate_python(decision.arguments, context=ctx.validation_context)
-        is_whole = not isinstance(edited, dict) or (isinstance(output, dict) and output.keys() == edited.keys())
-        # Pydantic AI passes a function's only argument to hooks by itself, not in a dict. Return the edit in that form.
-        return edited if is_whole else next(iter(edited.values()))
+        return _edited_output(ctx, tool, output, decision.arguments)
+
+
+def _edited_output(ctx: RunContext[Any], tool: ToolDefinition, output: Any, arguments: dict[str, Any]) -> Any:
+    """Validate the `arguments` that approvers have edited, and return them in the form of the original `output`."""
+    assert ctx.tool_manager is not None
+    validator = (ctx.tool_manager.tools or {})[tool.name].args_validator
+    edited = validator.validate_python(arguments, context=ctx.validation_context)
+    if not isinstance(edited, dict):
+        return edited
+    if isinstance(output, dict) and output.keys() == edited.keys():
+        return edited
+    # Pydantic AI passes a function's only argument to hooks by itself, not in a dict.
+    return next(iter(edited.values()))
 
 
 def add_notices(run: AgentRun, messages: Sequence[ModelMessage]) -> None:
@@ -326,16 +330,25 @@ def add_notices(run: AgentRun, messages: Sequence[ModelMessage]) -> None:
 
     A notice goes in front of a text result. Any other result stays unchanged, and the notice is added as a user prompt.
     """
-    for message in reversed(messages if run.notices else ()):
+    if not run.notices:
+        return
+    for message in reversed(messages):
         if not isinstance(message, ModelRequest):
             break
         for part in message.parts:
-            if notice := hasattr(part, "tool_call_id") and run.notices.pop(part.tool_call_id, ""):
-                if isinstance(part.content, str):
-                    part.content = notice + part.content
-                else:
-                    text = f"Call {part.tool_call_id} of {part.tool_name}: {notice.strip()}"
-                    message.parts = [*message.parts, UserPromptPart(text, timestamp=part.timestamp)]
+            notice = run.notices.pop(part.tool_call_id, "") if hasattr(part, "tool_call_id") else ""
+            if not notice:
+                continue
+            if isinstance(part.content, str):
+                part.content = notice + part.content
+            else:
+                text = f"Call {part.tool_call_id} of {part.tool_name}: {notice.strip()}"
+                message.parts = [*message.parts, UserPromptPart(text, timestamp=part.timestamp)]
+
+
+def _call_key(ctx: RunContext[Any], call: ToolCallPart) -> tuple[int, str, str]:
+    """Return the key of a call in `AgentRun.held` and `AgentRun.decided`: its turn, its id and its tool."""
+    return ctx.run_step, call.tool_call_id, call.tool_name
 
 
 def _host_key(run: AgentRun, call: ToolCallPart) -> str:
@@ -394,3 +407,37 @@ def _output_arguments(context: OutputContext, output: Any) -> dict[str, Any]:
         return data
     is_own_field = len(fields) == 1 and (context.function_name is not None or context.tool_def is not None)
     return {fields[0] if is_own_field else "output": data}
+
+
+def _held_every_call(run: AgentRun, policy: Policy) -> bool:
+    """Old releases only: return whether 0.1 held all calls of this turn, as it did under a policy function.
+
+    Its journals have the steps in that order, so a replay must hold the calls too.
+    """
+    return callable(policy) and run.is_from_old_release
+
+
+def _ran_without_request(run: AgentRun, host_key: str) -> bool:
+    """Old releases only: return whether 0.1 made a call without asking people, and perhaps without a step."""
+    return run.is_from_old_release and run.has_next_turn() and not is_host_recorded(host_key)
+
+
+def _rejection_by_old_release(
+    run: AgentRun, policy: Policy, call: ToolCallPart, tool: ToolDefinition
+) -> CallDecision | None:
+    """Old releases only: return the rejection that 0.1 gave a call, or None if it gave none.
+
+    That release asked nobody about arguments that did not fit the schema before conversion. It told the model that they
+    were invalid, and recorded nothing. A replay must repeat that if the run has continued since.
+    """
+    schema, model_arguments = tool.parameters_json_schema, call.args_as_dict()
+    if not run.is_from_old_release or problems_of_schema(schema):
+        return None
+    problems = problems_in(model_arguments, schema)
+    if not problems or is_host_recorded(_host_key(run, call)):
+        return None
+    needs_approval = isinstance(rule_for(policy, call.tool_name, model_arguments), Ask)
+    if not needs_approval or not run.has_next_turn():
+        return None
+    details = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
+    return CallDecision(allowed=False, arguments=model_arguments, notice=f"The arguments are not valid: {details}")

@@ -113,10 +113,11 @@ def mark_unknown_outcomes(messages: list[ModelMessage]) -> None:
 
     Such a call may have had its effect, so the model is told that its outcome is unknown. Only hosted code is affected.
     """
-    for part in (part for message in messages for part in message.parts) if is_hosted() else ():
-        if (
-            isinstance(part, ToolReturnPart)
-            and part.outcome == "interrupted"
-            and part.content == INTERRUPTED_TOOL_RETURN_CONTENT
-        ):
-            part.content = INTERRUPTED
+    if not is_hosted():
+        return
+    for message in messages:
+        for part in message.parts:
+            if not isinstance(part, ToolReturnPart):
+                continue
+            if part.outcome == "interrupted" and part.content == INTERRUPTED_TOOL_RETURN_CONTENT:
+                part.content = INTERRUPTED

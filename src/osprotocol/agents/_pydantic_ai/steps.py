@@ -109,7 +109,9 @@ class StepBackend(CallableOperationBackend[StepSettings]):
 
     def _settings(self, tool: str) -> StepSettings:
         """Return the step options for a tool. An entry under the name that the model used takes precedence."""
-        return settings_of(self._tools, called_tool.get() if tool and called_tool.get() in self._tools else tool)
+        if tool and called_tool.get() in self._tools:
+            return settings_of(self._tools, called_tool.get())
+        return settings_of(self._tools, tool)
 
     async def execute(
         self,
@@ -137,35 +139,12 @@ class StepBackend(CallableOperationBackend[StepSettings]):
             name = name_without_suffix(base_name, name[len(base_name) :], call, _OTHER_MODEL_OPERATIONS)
         if isinstance(operation_id, ModelRequestId):
             require_internal(hasattr(operation_id, "model_id"), "pydantic-ai-slim", "ModelRequestId.model_id")
-
-            async def ask() -> object:
-                answer: Any = await body()
-                return answer | {_FORMAT_KEY: 1}
-
-            # In a streaming request, the user's event handler runs inside the step, and may change `deps`.
-            deps = run.deps if operation_id.streaming else None
-            recorded = record_of(name, call) if run.transcript.stream else None
-            drafts_before = run.transcript.unsettled[:]
-            answer = dict(await _step(name, call, ask, config, deps))
-            # If no draft was added, the step was replayed, and the transcript needs a draft for what the earlier pass
-            # streamed.
-            if recorded is not None and run.transcript.unsettled == drafts_before:
-                run.transcript.replayed(recorded)
-            run.model_step, run.is_from_old_release = name, answer.pop(_FORMAT_KEY, None) is None
-            return answer
+            return await _model_step(run, name, call, body, config, is_streaming=operation_id.streaming)
+        if ctx is not None and isinstance(operation_id, ToolsetCallToolId):
+            return await _toolset_step(ctx, name, call, body, config, cache_key, operation_id.toolset_id)
         # Other operations need no `ContextChanges`: Pydantic AI itself stores the usage of a capability's operation.
-        if ctx is None or not isinstance(operation_id, ToolsetCallToolId):
-            config = _settings_of_other(operation_id, config)
-            return await _step(name, call, body, config, run.deps, content=run.label if ctx is None else None)
-        tool = _first_of_type(cache_key, ToolsetTool, ToolDefinition)
-        server = server_of(tool, operation_id.toolset_id)
-        body = partial(call_checking_session, server, body)
-        arguments = _first_of_type(cache_key, dict)
-        user_call = _user_call(ctx, tool, arguments)
-        settings = with_declared_options(config, user_call.function)
-        stored = await _tool_step(ctx, name, call, body, settings, ContextChanges(ctx), arguments, user_call)
-        note_finished_call(server)
-        return stored
+        settings = _settings_of_other(operation_id, config)
+        return await _step(name, call, body, settings, run.deps, content=run.label if ctx is None else None)
 
     async def call_function(
         self,
@@ -215,6 +194,55 @@ class StepBackend(CallableOperationBackend[StepSettings]):
 
     def execution_attempt(self) -> int:
         return current_step().attempt
+
+
+async def _model_step(
+    run: AgentRun,
+    name: str,
+    call: object,
+    body: Callable[[], Awaitable[object]],
+    settings: StepSettings,
+    *,
+    is_streaming: bool,
+) -> object:
+    """Execute or replay a model request, note it in `run`, and return the response as JSON data."""
+
+    async def ask() -> object:
+        answer: Any = await body()
+        return answer | {_FORMAT_KEY: 1}
+
+    # In a streaming request, the user's event handler runs inside the step, and may change `deps`.
+    deps = run.deps if is_streaming else None
+    recorded = record_of(name, call) if run.transcript.stream else None
+    drafts_before = run.transcript.unsettled[:]
+    answer = dict(await _step(name, call, ask, settings, deps))
+    # If no draft was added, the step was replayed, and the transcript needs a draft for what the earlier pass streamed.
+    if recorded is not None and run.transcript.unsettled == drafts_before:
+        run.transcript.replayed(recorded)
+    run.model_step = name
+    run.is_from_old_release = answer.pop(_FORMAT_KEY, None) is None
+    return answer
+
+
+async def _toolset_step(
+    ctx: RunContext[Any],
+    name: str,
+    call: object,
+    body: Callable[[], Awaitable[object]],
+    settings: StepSettings,
+    cache_key: tuple[object, ...],
+    toolset_id: str | None,
+) -> object:
+    """Execute or replay the call of a tool whose toolset Pydantic AI has made durable, and return the stored result."""
+    tool = _first_of_type(cache_key, ToolsetTool, ToolDefinition)
+    server = server_of(tool, toolset_id)
+    body = partial(call_checking_session, server, body)
+    arguments = _first_of_type(cache_key, dict)
+    user_call = _user_call(ctx, tool, arguments)
+    settings = with_declared_options(settings, user_call.function)
+    stored = await _tool_step(ctx, name, call, body, settings, ContextChanges(ctx), arguments, user_call)
+    note_finished_call(server)
+    return stored
 
 
 def _first_of_type(key: tuple[object, ...], *kinds: type) -> Any:
@@ -274,23 +302,24 @@ class ToolGuards(Guards):
     answer_errors = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
 
     def __init__(self, record: CallRecord, ctx: RunContext[Any], args: dict[str, Any]) -> None:
-        super().__init__(record, ctx.tool_name or "", "approved" * ctx.tool_call_approved)
+        super().__init__(record, ctx.tool_name or "", stage="approved" if ctx.tool_call_approved else "")
         self.ctx, self._args = ctx, args
-        self._checked: tuple[Any, int] = None, 0
-        """The arguments at the previous call of `repeats`, and the number of tries that had been made by then."""
+        self._checked_arguments: Any = None
+        """The arguments at the previous call of `note_check`."""
+        self._tries_before_check = 0
+        """The number of tries that had been made by then."""
 
-    def repeats(self, arguments: Any) -> bool:
-        """Return whether this try repeats one that the policy has allowed, so that no new decision is needed.
+    def note_check(self, arguments: Any) -> bool:
+        """Note that the policy is about to check a try, and return whether that repeats a try that it has allowed.
 
         That is so if the previous check had the same arguments and was followed by a try. Release 0.3.0 asked about
         every try, so the result is False for the tries that it made.
         """
-        (earlier_arguments, earlier_try_count), self._checked = self._checked, (arguments, len(self._try_labels))
-        return (
-            earlier_arguments == arguments
-            and earlier_try_count < len(self._try_labels)
-            and not self.record.may_have_own_approval
-        )
+        has_same_arguments = self._checked_arguments == arguments
+        was_tried = self._tries_before_check < len(self._try_labels)
+        self._checked_arguments = arguments
+        self._tries_before_check = len(self._try_labels)
+        return has_same_arguments and was_tried and not self.record.may_have_own_approval
 
     async def replay(self, label: str, answer: Any) -> None:
         """Replay a recorded try that the guards did not make in this pass, without executing the tool.
@@ -307,17 +336,20 @@ class ToolGuards(Guards):
         ctx = self.ctx
         # `_recorded_end` is the recorded end of the passage. If it exists, all steps inside the tool have ended.
         if label == "hosted" and self._recorded_end is not None and ctx.tool_manager is not None:
-            tool, key = (ctx.tool_manager.tools or {})[self.tool], f"{run_of(ctx).label} {ctx.tool_call_id}"
+            tool = (ctx.tool_manager.tools or {})[self.tool]
+            key = f"{run_of(ctx).label} {ctx.tool_call_id}"
             run = partial(ctx.tool_manager.toolset.call_tool, self.tool, self._args, ctx, tool)
             await self.make_try(label, lambda: current_context().host(run(), key=key), self.dump)
             # Pydantic AI does not see this try, so count it as the first pass did.
             ctx.usage.tool_calls += 1
         elif step_records(label, call := [[run_of(ctx).label, ctx.tool_call_id]]):
             stored = await _tool_step(ctx, label, call, block, {}, ContextChanges(ctx))
-            ctx.usage.tool_calls += "result" in stored
+            if "result" in stored:
+                ctx.usage.tool_calls += 1
 
 
 tool_guards: ContextVar[ToolGuards | None] = ContextVar("osprotocol_pydantic_ai_guards", default=None)
+"""The guards of the current tool call, which `Outermost` sets. Read it through `guards_of`."""
 
 
 def guards_of(ctx: RunContext[Any]) -> ToolGuards | None:
@@ -352,14 +384,16 @@ async def _tool_step(
         return await body()
 
     step = partial(_step, name, call, keyed, settings, run.deps, changes, user_call=user_call)
-    # The last argument extracts the tool's own result, to be compared with the guards' answer.
-    stored = await guards.make_try(
-        name, step, lambda outcome: outcome.get("result", outcome) if isinstance(outcome, dict) else outcome
-    )
+    stored = await guards.make_try(name, step, dump=_result_in)
     # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own result.
     if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURN_KINDS:
         run.transcript.skip_result(ctx.tool_call_id)
     return stored
+
+
+def _result_in(stored: Any) -> Any:
+    """Return the tool's own result from what its step has stored, to be compared with the guards' answer."""
+    return stored.get("result", stored) if isinstance(stored, dict) else stored
 
 
 class _FunctionCall:
@@ -392,11 +426,11 @@ class _FunctionCall:
         except (WrongTaskError, NoClientError):
             return {"not_a_step": "it uses the context of the workflow"}
         except Exception as error:
-            # For a text output, Pydantic AI wraps the signal in a `ToolRetryError`.
-            signal = error.__cause__ if isinstance(error, ToolRetryError) else error
-            if not delegates and isinstance(signal, tuple(_SIGNALS.values())):
-                return _dump_signal(signal)
             if not delegates:
+                # For a text output, Pydantic AI wraps the signal in a `ToolRetryError`.
+                signal = error.__cause__ if isinstance(error, ToolRetryError) else error
+                if isinstance(signal, tuple(_SIGNALS.values())):
+                    return _dump_signal(signal)
                 raise
         # An inner agent has called `leave_function_step`. That counts even if the function has caught the error.
         if delegates:
