@@ -3,7 +3,7 @@
 A *policy* maps each call to a *rule*: `Allow`, `Ask` or `Deny` (`policy.py`). It is either a mapping, whose keys are
 tool names or patterns, or a function. An adapter first finds the current rule, and makes a `CallVerdict` of it
 (`_verdicts.py`), which keeps the rule that the call got in an earlier pass. It then calls `decide` or `apply_verdict`,
-which ask people if necessary and return an `CallDecision`.
+which ask people if necessary and return a `CallDecision`.
 """
 
 from __future__ import annotations
@@ -95,7 +95,9 @@ async def decide(verdict: CallVerdict, key: str, schema: Mapping[str, Any] | Non
             ask(ctx, rule, verdict.tool, dict(verdict.arguments), edit, _asks_despite_invalid_arguments), key=key
         )
 
-    return None if ctx is None and isinstance(verdict.rule, Ask) else await apply_verdict(verdict, ask_people)
+    if ctx is None and isinstance(verdict.rule, Ask):
+        return None
+    return await apply_verdict(verdict, ask_people)
 
 
 async def apply_verdict(verdict: CallVerdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> CallDecision:
@@ -109,7 +111,8 @@ async def apply_verdict(verdict: CallVerdict, ask_people: Callable[[Ask], Awaita
             notice = edit_notice(decision.by, decision.arguments)
         elif not decision.allowed:
             notice = _rejection_notice(decision)
-    return CallDecision(decision.allowed, decision.arguments, notice, decision.by, isinstance(verdict.rule, Ask))
+    was_asked = isinstance(verdict.rule, Ask)
+    return CallDecision(decision.allowed, decision.arguments, notice, decision.by, was_asked)
 
 
 def edit_notice(by: tuple[str, ...], arguments: dict[str, Any]) -> str:
@@ -126,8 +129,12 @@ def stop_if_removed(tool: str, arguments: dict[str, Any], history: CallHistory) 
     Raises:
         CancelledError: the run was stopped.
     """
-    # Take the records of the call's step if it has begun, or else those of an approval for exactly this call.
-    records = history.execution if history.has_begun else history.question_about(tool, arguments) and history.questions
+    if history.has_begun:
+        records = history.execution
+    elif history.question_about(tool, arguments) is not None:
+        records = history.questions
+    else:
+        return
     if current_host() is not None and records and records[0].is_position_kept:
         text = (
             f"The journal has a call of the tool {tool!r}, which the agent no longer has. "
@@ -139,7 +146,7 @@ def stop_if_removed(tool: str, arguments: dict[str, Any], history: CallHistory) 
 def _asks_despite_invalid_arguments(question: str, payload: dict[str, Any]) -> bool:
     """Return whether to ask people about a call although its arguments do not fit the tool's schema.
 
-    Old releases only: the answer is False if 0.1 (commit 62416b8) made the call. That release denied such a call
+    Old releases only: the answer is False if late 0.1 (62416b8) made the call. That release denied such a call
     without a record, so a replay of its journal may ask only if the journal has the request.
     """
     host = current_host()

@@ -309,20 +309,21 @@ def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str,
         call: see `as_step`.
         others: the beginnings of the suffixes that belong to other kinds of steps.
     """
-    host, prefix = _host(), _INVALID_NAME_CHARACTERS.sub("_", f"{name}.")
+    host = _host()
     if host is None:
         return name
+    prefix = _INVALID_NAME_CHARACTERS.sub("_", f"{name}.")
     past_names = host.past_names
     suffixed_names = [
         past_name
         for past_name in past_names
         if past_name.startswith(prefix) and not past_name.removeprefix(prefix).startswith(others)
     ]
-    name_by_event = {
-        record.event_number: candidate
-        for candidate in ((*suffixed_names, step_name(name)) if suffixed_names else ())
-        if (record := host.find(NextCall.of_step(candidate, call)))
-    }
+    name_by_event = {}
+    if suffixed_names:
+        for candidate in (*suffixed_names, step_name(name)):
+            if record := host.find(NextCall.of_step(candidate, call)):
+                name_by_event[record.event_number] = candidate
     # An old worker would look for the new step under the suffixed name, so keep such workers from the run.
     if suffix and not name_by_event:
         host.run.require_format(STABLE_REPLAY)
@@ -399,12 +400,12 @@ async def as_step(
         WrongTaskError: the agent does not run in ``ctx.host``.
     """
     options: dict[str, Any] = dict(settings or {})
-    given_limit = options.get("limit")
-    if given_limit is not None:
+    user_limit = options.get("limit")
+    if user_limit is not None:
         user_call = user_call or UserCall(name)
-        options["limit"] = limit_of_step(given_limit, step_name(user_call.name), user_call)
+        options["limit"] = limit_of_step(user_limit, step_name(user_call.name), user_call)
     # The guard fails the run if `body` calls a limited step as a plain function, which would bypass that limit.
-    guarded = partial(LimitGuard(given_limit, getattr(options.get("limit"), "name", None)).run, body)
+    guarded = partial(LimitGuard(user_limit, getattr(options.get("limit"), "name", None)).run, body)
     return await call_as_step(
         step_name(name), call, guarded, codec=codec, shared=shared, content=content, raises=raises, **options
     )

@@ -69,15 +69,13 @@ def send_final(name: str, key: str, parts: Iterable[bytes], *, replaces: bool = 
 def _text_of(value: Any) -> str:
     """Return any value as valid Unicode text, cut off with an ellipsis if it is too long."""
     # Frameworks often represent text as a list of content blocks, such as ``[{"type": "text", "text": "hi"}]``.
-    if (
-        isinstance(value, list)
-        and value
-        and all(isinstance(block, dict) and block.get("type") == "text" for block in value)
-    ):
+    is_block_list = isinstance(value, list) and len(value) > 0
+    if is_block_list and all(isinstance(block, dict) and block.get("type") == "text" for block in value):
         value = "".join(str(block.get("text", "")) for block in value)
     try:
         text = value if isinstance(value, str) else to_json(value, fallback=str, bytes_mode="base64").decode()
     except ValueError:
         text = str(value)
+    ellipsis = "…" if len(text) > _MAX_TEXT_CHARACTERS else ""
     # Encoding replaces lone surrogates, which are not valid in UTF-8.
-    return text[:_MAX_TEXT_CHARACTERS].encode(errors="replace").decode() + "…" * (len(text) > _MAX_TEXT_CHARACTERS)
+    return text[:_MAX_TEXT_CHARACTERS].encode(errors="replace").decode() + ellipsis

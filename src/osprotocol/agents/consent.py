@@ -87,9 +87,9 @@ async def consent(
     Raises:
         InvalidOptionError: the policy does not return a rule, or `edit` is not a JSON Schema.
     """
-    given = dict(arguments)
-    verdict = CallVerdict(policy, tool, given, rule_for(policy, tool, given))
-    return await _apply(verdict, lambda rule: ask(ctx, rule, tool, given, edit))
+    call_arguments = dict(arguments)
+    verdict = CallVerdict(policy, tool, call_arguments, rule_for(policy, tool, call_arguments))
+    return await _apply(verdict, lambda rule: ask(ctx, rule, tool, call_arguments, edit))
 
 
 async def _apply(verdict: CallVerdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Decision:
@@ -132,7 +132,8 @@ async def ask(
         is_lenient: called with the question and its payload if the arguments do not fit `edit`. If it returns True,
             people are asked anyway, and may change the arguments to any object.
     """
-    approvers_by_scope, scope = _standing_approvals_by_context.setdefault(ctx, {}), (tool, rule.config)
+    approvers_by_scope = _standing_approvals_by_context.setdefault(ctx, {})
+    scope = tool, rule.config
     payload = payload_of(rule, tool, arguments)
     if rule.rest_of_run:
         earlier_approvers = await ctx.step(_Earlier(approvers_by_scope.get(scope, ())).find, tool, arguments)

@@ -2,7 +2,7 @@
 
 Importing this module patches the SDK, so that within `run_agent` each model request, tool call and session access is a
 step. The patches are in the package `_openai`; `_openai/proxies.py` explains how they work. They find the state of the
-agent's run, a `AgentScope`, through a context variable. This module has the outer loop: run the agent until the SDK
+agent's run, an `AgentScope`, through a context variable. This module has the outer loop: run the agent until the SDK
 stops for approvals, decide them, and continue.
 """
 
@@ -134,13 +134,13 @@ async def _run_with_approvals(
     require_proxied_tools()
     if options.get("session") is not None and (problem := durability_problem_of(options["session"])) is not None:
         raise InvalidOptionError("run_agent.session", problem)
-    given_config = options.pop("run_config", None)
-    config = RunConfig(**given_config) if isinstance(given_config, dict) else given_config or RunConfig()
+    user_config = options.pop("run_config", None)
+    config = RunConfig(**user_config) if isinstance(user_config, dict) else (user_config or RunConfig())
     if getattr(config, "input_queue", None) is not None:
         advice = "return the text from the tool, or pass it to the next run_agent"
         warn(f"RunConfig.input_queue is not durable: a replay lacks the messages that were added to it; {advice}")
     # A model provider that was created by default above must be closed at the end. The user's own must stay open.
-    owns_provider = given_config is None or (isinstance(given_config, dict) and "model_provider" not in given_config)
+    owns_provider = user_config is None or (isinstance(user_config, dict) and "model_provider" not in user_config)
     effective_policy = ALLOW_ALL if policy is None else policy
     agent_scope = AgentScope(
         AgentOptions(agent.name, effective_policy, model or {}, tools or {}, stream, config.model_provider), agent.name

@@ -93,8 +93,11 @@ def _rule_in(policy: Mapping[str, Rule], tool: str, *aliases: str) -> Allow | As
     `aliases` are other names of the tool, which only patterns can match.
     """
     exact_rule = policy.get(tool, _MISSING)
-    base_key, base_rule = ("*", policy.get("*", _MISSING)) if exact_rule is _MISSING else (tool, exact_rule)
-    rule_by_key = {} if base_rule is _MISSING else {base_key: _validated(base_rule, tool)}
+    rule_by_key: _RuleByKey = {}
+    if exact_rule is not _MISSING:
+        rule_by_key[tool] = _validated(exact_rule, tool)
+    elif (default_rule := policy.get("*", _MISSING)) is not _MISSING:
+        rule_by_key["*"] = _validated(default_rule, tool)
     matching, unreadable = _restrictions(policy, (tool, *aliases))
     if exact_rule is _MISSING:
         rule_by_key |= matching
@@ -143,7 +146,9 @@ def _strictest(rule_by_key: _RuleByKey, tool: str) -> Allow | Ask | Deny | None:
         return denials[0]
     if len(ask_by_key) > 1:
         return _strictest_ask(ask_by_key, tool)
-    return next(iter(ask_by_key.values() or rules), None)
+    if ask_by_key:
+        return next(iter(ask_by_key.values()))
+    return rules[0] if rules else None
 
 
 def _strictest_ask(ask_by_key: dict[str, Ask], tool: str) -> Ask:

@@ -164,7 +164,8 @@ class Applications:
         that started it.
         """
         for monitor in self._monitors():
-            if options := monitor.engine.callbacks.options_by_run.get(run_id):
+            options: RunOptions | None = monitor.engine.callbacks.options_by_run.get(run_id)
+            if options:
                 return options
         return None
 

@@ -5,7 +5,7 @@ them. `VirtualClock.settle` does not wait for running steps, but `RestingClock.s
 a step.
 
 A test has the fixture's own engine, and one *guest* engine for each client that the application under test opens on its
-own event loop (`_applications.py`). Each engine is a `EngineMonitor`, which the clock polls. Guests execute the runs of
+own event loop (`_applications.py`). The clock polls each through an `EngineMonitor`. Guests execute the runs of
 their queues whenever their loops can run, and the fixture's worker executes the rest. `blocking.py` creates the clock.
 """
 
@@ -109,7 +109,8 @@ class FixtureEngineMonitor(EngineMonitor):
         self._ceded: frozenset[str] = frozenset()
         self._is_held = False
         claimer = engine.worker.claimer
-        self._claim, claim_for_new_run = claimer.claim, claimer.claim_for_new_run
+        self._claim = claimer.claim
+        claim_for_new_run = claimer.claim_for_new_run
         claimer.claim = self._claim_unless_ceded
         # While any queue is ceded, no run is claimed in the commit that starts it, so each passes the check of its
         # queue.
@@ -117,13 +118,15 @@ class FixtureEngineMonitor(EngineMonitor):
 
     def hold(self) -> None:
         """Execute nothing until `release`, so that a test can first mock the steps of the runs in its database."""
-        self._is_held, self.engine.worker.accepts_runs = True, False
+        self._is_held = True
+        self.engine.worker.accepts_runs = False
 
     def release(self) -> None:
         """End a `hold`, if there is one, and take up the runs, timers and schedules of the database."""
         if self._is_held:
             worker = self.engine.worker
-            self._is_held, worker.accepts_runs = False, True
+            self._is_held = False
+            worker.accepts_runs = True
             worker.claimer.on_joined()
             worker.on_joined()
 
@@ -154,7 +157,7 @@ class FixtureEngineMonitor(EngineMonitor):
 class RestingClock(VirtualClock):
     """A clock whose `settle` also waits for the running steps. Use it on the fixture's loop.
 
-    `_open` in `blocking.py` sets `turns`, `fixture_engine` and `pending_starts` when it opens the client.
+    `_open_test_client` in `blocking.py` sets `turns`, `fixture_engine` and `pending_starts`.
 
     Args:
         timeout_s: returns how long, in real time, runs may take to come to rest.
@@ -204,10 +207,10 @@ class RestingClock(VirtualClock):
         after a delay, because a call of the fixture usually follows the commit and would block the guest's loop in the
         middle of a step.
         """
+        if self._calling_threads:
+            return True
         is_late = waited_s > _BRIEF_S
-        return bool(self._calling_threads) or any(
-            is_late or guest.thread != test_thread for guest in self.guests.copy()
-        )
+        return any(is_late or guest.thread != test_thread for guest in self.guests.copy())
 
     def share_work(self) -> list[EngineMonitor]:
         """Cede queues to the guests whose loops are running and not blocked, and return those guests.
@@ -234,9 +237,12 @@ class RestingClock(VirtualClock):
         The wait is short because an application must be able to show or cancel a slow step.
         """
         stopwatch = debugger.Stopwatch()
-        return await self._wait_for_rest(
-            lambda polls: stopwatch.read() > (_BRIEF_S if polls > _BRIEF_POLLS else _BUSY_ENGINE_S)
-        )
+
+        def gives_up(polls: int) -> bool:
+            has_waited_for_steps = polls > _BRIEF_POLLS
+            return stopwatch.read() > (_BRIEF_S if has_waited_for_steps else _BUSY_ENGINE_S)
+
+        return await self._wait_for_rest(gives_up)
 
     async def settle_earlier_work(self) -> bool:
         """Wait for the runs to rest before a call of the test, and return whether they do.
@@ -263,16 +269,16 @@ class RestingClock(VirtualClock):
         with self.hold():
             while True:
                 activities = await self._poll()
-                is_quiet = all(activity.is_quiet for activity in activities) and (
-                    self.turns is None or self.turns.is_idle
-                )
+                are_engines_quiet = all(activity.is_quiet for activity in activities)
+                is_quiet = are_engines_quiet and (self.turns is None or self.turns.is_idle)
                 # Engines are polled in turn, so only a second round shows that none has woken another.
                 if is_quiet and (not self.guests or activities == previous_activities):
                     self._has_slow_step = False
                     return True
                 previous_activities = activities
                 if not is_quiet:
-                    polls += all(activity.is_idle for activity in activities) and not debugger.is_stopped()
+                    if all(activity.is_idle for activity in activities) and not debugger.is_stopped():
+                        polls += 1
                     await asyncio.sleep(_POLL_S)
                 if gives_up(polls):
                     return False

@@ -88,9 +88,11 @@ class CreationTimes:
         A run that is older than the request does not count: an idempotency key or a schedule's name may have existed
         before.
         """
+        if run["id"] in self.at_by_run:
+            return True
         tick = tick_of(run["id"], run["labels"])
         asked_at = self.at_by_keyed_run.get(run["id"]) if tick is None else self.at_by_schedule.get(tick.schedule)
-        return run["id"] in self.at_by_run or (asked_at is not None and asked_at <= run["created_at"])
+        return asked_at is not None and asked_at <= run["created_at"]
 
 
 def read_rows(database: Any, created: CreationTimes, changed_since: int) -> Rows:
@@ -101,12 +103,14 @@ def read_rows(database: Any, created: CreationTimes, changed_since: int) -> Rows
         created: the runs and schedules to copy.
         changed_since: only families that have changed since this instant are read. An earlier copy has the others.
     """
-    with _snapshot_of_file(database) if isinstance(database, Path) else _snapshot_of_schema(database) as select:
+    snapshot = _snapshot_of_file(database) if isinstance(database, Path) else _snapshot_of_schema(database)
+    with snapshot as select:
         is_recent = f">= {created.first_at - _CLOCK_SLACK_US}"
         runs = _changed_families(select("runs", f"created_at {is_recent}"), created, changed_since)
         run_keys = [run["key"] for run in runs]
         rows = {"runs": runs} | {table: select(table, _sql_in("run", run_keys)) for table in _TABLES_OF_A_RUN}
-        run_ids, taken_message_keys = {run["id"] for run in runs}, {row["message"] for row in rows["taken"]}
+        run_ids = {run["id"] for run in runs}
+        taken_message_keys = {row["message"] for row in rows["taken"]}
         messages = select("messages", f"at {is_recent} OR {_sql_in('key', taken_message_keys)}")
         # Keep the messages that these runs have taken or that are addressed to them. A topic is the JSON of [name,
         # key].
@@ -252,12 +256,19 @@ def _rows_from_newest_copy(copies: list[Rows], table: str, column: str, owned_by
     return [row for copy in copies for row in copy[table] if last_by_owner.get(row[column]) is copy]
 
 
+def _distinct_rows(copies: list[Rows], table: str) -> list[Row]:
+    """Return a table's rows from all copies. Of the rows with the same key, that of the last copy is kept."""
+    row_by_key = {}
+    for copy in copies:
+        for row in copy[table]:
+            key = tuple(row[column] for column in _KEY_BY_TABLE[table])
+            row_by_key[key] = row
+    return list(row_by_key.values())
+
+
 def write_rows(path: Path, copies: list[Rows]) -> None:
     """Write copies of one database into a SQLite file that has no runs. Where copies overlap, the later one wins."""
-    rows = {
-        table: list({tuple(row[name] for name in key): row for copy in copies for row in copy[table]}.values())
-        for table, key in _KEY_BY_TABLE.items()
-    }
+    rows = {table: _distinct_rows(copies, table) for table in _KEY_BY_TABLE}
     rows |= _merge_step_queues(copies, rows["step_limits"])
     # A checkpoint that a later copy lacks was deleted, and must not come back.
     rows["checkpoints"] = _rows_from_newest_copy(copies, "checkpoints", "run", owned_by=("runs", "key"))

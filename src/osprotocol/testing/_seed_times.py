@@ -80,9 +80,10 @@ def _instants_in(event: Row) -> list[int]:
 def _with_shifted_pause(value: str, by_us: int) -> str:
     """Return a queued step's event value with the end of its pause shifted. That is an ISO date for the timeline."""
     until = decode(value).get("until")
-    return (
-        value if until is None else value.replace(until, to_iso(from_datetime(datetime.fromisoformat(until)) + by_us))
-    )
+    if until is None:
+        return value
+    shifted = from_datetime(datetime.fromisoformat(until)) + by_us
+    return value.replace(until, to_iso(shifted))
 
 
 def _shift_in_json(text: str, instants: Iterable[int | None], by_us: int) -> str:

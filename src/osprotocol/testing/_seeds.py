@@ -33,7 +33,9 @@ from osprotocol.testing.people import People
 
 _STEP_S = 2.0
 """How long the end of a set-up waits for running steps. A slower step is executed again in each test."""
-_POLL_S, _QUIET_POLLS = 0.005, 10
+_POLL_S = 0.005
+_QUIET_POLLS = 10
+"""How many polls in a row must find no activity before the runs count as resting."""
 _log = logging.getLogger("osprotocol")
 
 
@@ -91,11 +93,13 @@ class Seeds:
         `uses` holds the names of the fixtures that this fixture requests.
         """
         used = [seed for seed in self._seeds if seed.fixture in uses]
-        seed = Seed(fixture, {inner for outer in used for inner in (outer, *outer.includes)}, SystemClock().now())
+        includes = {inner for outer in used for inner in (outer, *outer.includes)}
+        seed = Seed(fixture, includes, began_at=SystemClock().now())
         seed.creations = list(dict.fromkeys(creation for outer in used for creation in outer.creations))
         self._recording.append(seed)
         # Every engine in this process calls this listener when it is asked to create a run or a schedule.
-        previous_listener, creations.listener = creations.listener, self._record_creation
+        previous_listener = creations.listener
+        creations.listener = self._record_creation
         try:
             yield seed
         finally:
@@ -162,7 +166,8 @@ def _take_copy(seed: Seed) -> None:
     from osprotocol.testing._seed_rows import CreationTimes, read_rows
     from osprotocol.testing._seed_times import shift_times_to
 
-    seed.database, created = seed.creations[-1].database, CreationTimes()
+    seed.database = seed.creations[-1].database
+    created = CreationTimes()
     times_by_kind = {
         "run": created.at_by_run,
         "run with key": created.at_by_keyed_run,
@@ -185,7 +190,9 @@ def _take_copy(seed: Seed) -> None:
 
 async def _let_runs_rest(engine: Any) -> None:
     """Wait for the running steps, and park the waiting runs, so that no test has to execute a step again."""
-    activity, stopwatch, quiet_polls = _EngineActivity(engine, People()), debugger.Stopwatch(), 0
+    activity = _EngineActivity(engine, People())
+    stopwatch = debugger.Stopwatch()
+    quiet_polls = 0
     while quiet_polls < _QUIET_POLLS and stopwatch.read() < _STEP_S:
         engine.catch_up()
         if activity.is_quiet:

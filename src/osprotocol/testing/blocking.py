@@ -106,13 +106,14 @@ class _TestRoute(ConnectedRoute):
             self._is_behind = False
             await self._client.people._show_open(self._client, clock)
             was_resting = await clock.settle_earlier_work()
-            # Lift the permanent hold of `_open_test_client` (True counts as 1), so that time jumps only while the test
-            # waits for a run.
-            clock._holds -= waits
+            # Lift the permanent hold of `_open_test_client`, so that time jumps only while the test waits for a run.
+            if waits:
+                clock._holds -= 1
             try:
                 return await call()
             finally:
-                clock._holds += waits
+                if waits:
+                    clock._holds += 1
                 task = asyncio.current_task()
                 if task is not None and not task.cancelling():
                     # A slow step that was already running before this call must not make the call fail.
@@ -257,7 +258,8 @@ class _Fixture(ExitStack):
     async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
         """Open the test client if necessary, and return an engine on its database for the application's `client`."""
         self._opened = self._opened or self.enter_context(_open_test_client(self._test_thread, self._seeds))
-        return await self._opened[1].join(client, settings)
+        _, applications = self._opened
+        return await applications.join(client, settings)
 
     @contextmanager
     def in_use(self) -> Iterator[BlockingVirtualClient]:
@@ -277,7 +279,8 @@ class _Fixture(ExitStack):
 @contextmanager
 def _open_test_client(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirtualClient, Applications]]:
     """Open a test client on the background loop, and yield it with the `Applications` that redirects other clients."""
-    lender, clock = None, RestingClock(lambda: PATIENCE_S)
+    clock = RestingClock(lambda: PATIENCE_S)
+    lender = None
     if django_connections.is_set_up():
         from osprotocol.django.testing import Lender
 
@@ -332,7 +335,8 @@ def _open_test_client(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[
 @contextmanager
 def _default_database_at(path: Path) -> Iterator[None]:
     """Set ``OSP_URL`` for a ``with`` block, so that new clients and other processes use the test's database."""
-    previous_url, os.environ["OSP_URL"] = os.environ.get("OSP_URL"), str(path)
+    previous_url = os.environ.get("OSP_URL")
+    os.environ["OSP_URL"] = str(path)
     try:
         yield
     finally:

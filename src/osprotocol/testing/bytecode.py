@@ -65,16 +65,10 @@ def _read_uses(code: CodeType, file: str) -> tuple[tuple[Use, ...], frozenset[st
         for instruction, following in itertools.pairwise(instructions):
             if instruction.opname in _LOADS | _STORES:
                 is_changing = following.opname in ("LOAD_ATTR", "LOAD_METHOD") and following.argval in _MUTATING_METHODS
-                is_read = (
-                    instruction.opname in _LOADS and not is_changing and _start_of(instruction) not in store_locations
-                )
-                uses.append(
-                    Use(
-                        instruction.argval,
-                        "GLOBAL" in instruction.opname,
-                        f"{file}:{_start_of(instruction)[0]}" if is_read else None,
-                    )
-                )
+                line, column = _start_of(instruction)
+                is_read = instruction.opname in _LOADS and not is_changing and (line, column) not in store_locations
+                place = f"{file}:{line}" if is_read else None
+                uses.append(Use(instruction.argval, is_global="GLOBAL" in instruction.opname, place=place))
     return tuple(uses), frozenset(name for inner in codes_in(code) for name in inner.co_names)
 
 

@@ -71,10 +71,11 @@ class _EngineActivity:
         attempts = engine.worker.attempts.values()
         live_attempts = (attempt for attempt in attempts if not attempt.claim.is_over)
         is_running = any(attempt.pending_work.is_code_running for attempt in live_attempts)
-        is_settled = not (is_running or engine.worker.replay_checks_in_progress) and not any(
-            attempt.local(IdleChecks) for attempt in attempts
-        )
-        return is_settled and not engine.worker.processes.is_starting and all(part.is_idle for part in parts)
+        if is_running or engine.worker.replay_checks_in_progress:
+            return False
+        if any(attempt.local(IdleChecks) for attempt in attempts):
+            return False
+        return not engine.worker.processes.is_starting and all(part.is_idle for part in parts)
 
     @property
     def is_quiet(self) -> bool:

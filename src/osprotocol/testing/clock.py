@@ -14,7 +14,7 @@ import itertools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from osprotocol import _compat
 from osprotocol._foundation.clock import US_PER_MS, from_datetime, to_datetime
@@ -67,6 +67,14 @@ class _VirtualTimer:
         self.is_cancelled = True
 
 
+class _HeapEntry(NamedTuple):
+    """A timer in the clock's heap. `number` makes timers with equal times fire in the order of creation."""
+
+    when: int
+    number: int
+    timer: _VirtualTimer
+
+
 @_compat.with_members(_compat.OldClock)
 class VirtualClock:
     """A clock for tests. Pass it to `testing.connect`.
@@ -80,8 +88,7 @@ class VirtualClock:
     def __init__(self, start: datetime = START, *, autojump: bool = False) -> None:
         self._now = from_datetime(start)
         self._autojump = autojump
-        self._timers: list[tuple[int, int, _VirtualTimer]] = []
-        """A heap of (due time, sequence number, timer). The number makes equal times fire in the order of creation."""
+        self._timers: list[_HeapEntry] = []
         self._sequence_numbers = itertools.count()
         self._watched: list[Watched] = []
         self._engine_count = 0
@@ -102,7 +109,7 @@ class VirtualClock:
         if when <= self._now:
             asyncio.get_running_loop().call_soon(timer.fire)
         else:
-            heapq.heappush(self._timers, (when, next(self._sequence_numbers), timer))
+            heapq.heappush(self._timers, _HeapEntry(when, next(self._sequence_numbers), timer))
         return timer
 
     def attach(self, watched: Watched, *, is_engine: bool = True) -> Callable[[], None]:
@@ -159,7 +166,7 @@ class VirtualClock:
         self._now = from_datetime(moment)
         loop = asyncio.get_running_loop()
         while self._has_timer_due_by(self._now):
-            loop.call_soon(heapq.heappop(self._timers)[2].fire)
+            loop.call_soon(heapq.heappop(self._timers).timer.fire)
 
     async def settle(self) -> None:
         """Wait until every run is waiting for a timer, a person or a running step."""
@@ -172,10 +179,12 @@ class VirtualClock:
                 if self._is_quiet and self._engine_count < 2:
                     quiet_rounds += 1
                     continue
-                quiet_rounds, previous_moves = 0, self._moves
+                quiet_rounds = 0
+                previous_moves = self._moves
                 await asyncio.sleep(_POLL_S)
                 idle_polls = idle_polls + 1 if self._is_idle and self._moves == previous_moves else 0
-                if idle_polls >= (_QUIET_POLLS if self._engine_count < 2 else _QUIET_POLLS_WITH_SEVERAL_ENGINES):
+                needed_polls = _QUIET_POLLS if self._engine_count < 2 else _QUIET_POLLS_WITH_SEVERAL_ENGINES
+                if idle_polls >= needed_polls:
                     return
 
     @contextmanager
@@ -202,14 +211,14 @@ class VirtualClock:
         return sum(watched.moves for watched in self._watched)
 
     def _drop_cancelled(self) -> None:
-        while self._timers and self._timers[0][2].is_cancelled:
+        while self._timers and self._timers[0].timer.is_cancelled:
             heapq.heappop(self._timers)
 
     @property
     def _next_at(self) -> int | None:
         """The instant of the next timer that is not cancelled; None if there is none."""
         self._drop_cancelled()
-        return self._timers[0][0] if self._timers else None
+        return self._timers[0].when if self._timers else None
 
     def _has_timer_due_by(self, target: int) -> bool:
         """Return whether a timer is due at or before the instant `target`."""
@@ -217,19 +226,21 @@ class VirtualClock:
 
     def _fire_next(self) -> None:
         """Move the time to the earliest timer, and fire all timers of that instant. There must be a timer."""
-        when = self._timers[0][0]
+        when = self._timers[0].when
         self._now = max(self._now, when)
         while self._has_timer_due_by(when):
-            heapq.heappop(self._timers)[2].fire()
+            heapq.heappop(self._timers).timer.fire()
 
     async def _jump_when_quiet(self) -> None:
         """Jump to the next timer whenever several polls in a row find no activity and no hold, until cancelled."""
-        quiet_polls, previous_moves = 0, -1
+        quiet_polls = 0
+        previous_moves = None
         while True:
             await asyncio.sleep(_POLL_S)
             self._drop_cancelled()
             is_quiet = not self._holds and self._is_quiet and self._moves == previous_moves
-            quiet_polls, previous_moves = (quiet_polls + 1 if is_quiet else 0), self._moves
+            quiet_polls = quiet_polls + 1 if is_quiet else 0
+            previous_moves = self._moves
             if quiet_polls >= _QUIET_POLLS and self._timers:
                 quiet_polls = 0
                 await self._jump()

@@ -42,7 +42,7 @@ class _Summary(str):
 def leaves_of(value: Any, *, is_ordered: bool = True) -> Leaves:
     """Return the leaves of a value. If `is_ordered` is False, the order of items and of lines of text is ignored."""
     leaves: Leaves = {}
-    _add_leaves(leaves, "", value, is_ordered, ())
+    _add_leaves(leaves, "", value, is_ordered, ancestor_ids=())
     return leaves
 
 
@@ -53,7 +53,8 @@ def _add_leaves(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancesto
     """
     kind, type_name = kind_of(value), type(value).__name__
     if isinstance(value, BaseException):
-        leaves[path], leaves[f"{path} (message)"] = type_name, _ADDRESS.sub("", repr(str(value)))
+        leaves[path] = type_name
+        leaves[f"{path} (message)"] = _ADDRESS.sub("", repr(str(value)))
     elif isinstance(value, str | bytes) and not is_ordered and len(lines := value.splitlines()) > 1:
         _add_leaves(leaves, path, lines, is_ordered, ancestor_ids)
     elif kind == "atom":
@@ -76,26 +77,19 @@ def _add_leaves(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancesto
         if len(leaves) + len(parts) > _MAX_LEAVES and is_ordered:
             leaves[f"{path} (content)"] = f"the digest {arguments_digest((value,), {})}"
             return
+        inner_ids = (*ancestor_ids, id(value))
         if kind == "set" or (kind == "sequence" and not is_ordered):
-            parts = list(
-                enumerate(
-                    sorted((part for _, part in parts), key=lambda part: _sort_key(part, (*ancestor_ids, id(value))))
-                )
-            )
+            members = sorted((part for _, part in parts), key=lambda part: _sort_key(part, inner_ids))
+            parts = list(enumerate(members))
         for key, part in parts:
-            _add_leaves(
-                leaves,
-                f"{path}.{key}" if kind == "record" else f"{path}[{key!r}]",
-                part,
-                is_ordered,
-                (*ancestor_ids, id(value)),
-            )
+            inner_path = f"{path}.{key}" if kind == "record" else f"{path}[{key!r}]"
+            _add_leaves(leaves, inner_path, part, is_ordered, inner_ids)
 
 
 def _sort_key(value: Any, ancestor_ids: tuple[int, ...]) -> list[tuple[str, str]]:
     """Return a sort key that works for any value, to put the items of an unordered container in a fixed order."""
     leaves: Leaves = {}
-    _add_leaves(leaves, "", value, False, ancestor_ids)
+    _add_leaves(leaves, "", value, is_ordered=False, ancestor_ids=ancestor_ids)
     return sorted(leaves.items())
 
 

@@ -73,12 +73,10 @@ async def check_replays(trial: Trial, variables: Variables, probe: Callable[[], 
         probe: returns the side effects that the user's probe sees.
     """
     for ending in trial.notes.endings:
+        contents = {variable: variable.content() for variable in variables}
         # Probe twice: if the two results differ, the probe varies by itself and proves nothing.
-        contents, probe_before, probe_repeated = (
-            {variable: variable.content() for variable in variables},
-            await probe(),
-            await probe(),
-        )
+        probe_before = await probe()
+        probe_repeated = await probe()
         problem = await _find_replay_difference(trial, ending)
         changed = next((variable for variable, content in contents.items() if variable.differs_from(content)), None)
         if changed is not None:

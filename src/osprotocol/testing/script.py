@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import timedelta
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.responder import message_of
@@ -55,14 +55,21 @@ class Message:
         parse_duration_ms(self.after, "Message.after")
 
 
+class _ScheduledAnswer(NamedTuple):
+    """An answer that a person will send at the instant `at`. `number` keeps equal instants in order."""
+
+    at: int
+    number: int
+    send: Callable[[Client], Awaitable[None]]
+
+
 class Script:
     """The people and messages of one trial. They stand for the outside world, so a crash does not affect them.
 
     Attributes:
         persons: copies of the scripted people.
         unsent: the messages that have not been sent, each with the earliest instant for sending it, in that order.
-        _scheduled_answers: the scheduled answers, as a heap of (due time, sequence number, function that sends the
-            answer).
+        _scheduled_answers: the answers that have not been sent, as a heap.
     """
 
     def __init__(self, people: People, messages: Sequence[Message], now: int) -> None:
@@ -72,12 +79,12 @@ class Script:
             for message in messages
         ]
         self.unsent = sorted(timed, key=lambda pair: pair[0])
-        self._scheduled_answers: list[tuple[int, int, Callable[[Client], Awaitable[None]]]] = []
+        self._scheduled_answers: list[_ScheduledAnswer] = []
         self._sequence_numbers = itertools.count()
 
     def next_at(self, now: int) -> int | None:
         """Return the next instant after `now` at which an answer or message becomes due; None if there is none."""
-        instants = [answer[0] for answer in self._scheduled_answers] + [at for at, _ in self.unsent]
+        instants = [answer.at for answer in self._scheduled_answers] + [at for at, _ in self.unsent]
         return min((at for at in instants if at > now), default=None)
 
     def why_open(self, request: RequestState) -> str:
@@ -107,19 +114,16 @@ class Script:
                 await self._show(client, now, request)
         topics = [decode(request.topic) for request in requests if request.topic is not None]
         for index, (at, message) in enumerate(self.unsent):
-            # A message without a key takes the name and key of the first matching wait, and stays unsent while there is
-            # none. The name of a wait for a call ends in `SUFFIX`.
-            matching_topics = (topic for topic in topics if topic[0].removesuffix(SUFFIX) == message.name)
-            name, key = (message.name, message.key) if message.key else next(matching_topics, ("", None))
-            if at <= now and key is not None:
+            topic = _topic_for(message, topics)
+            if at <= now and topic is not None:
+                name, key = topic
                 del self.unsent[index]
-                await engine_of(client).send(
-                    # The message has no id and no sender. Its name is replaced after validation, to add any suffix.
-                    message_of(message.name, message.value, key, None, None)._replace(name=name)
-                )
+                # The message has no id and no sender. Its name is replaced after validation, to add any suffix.
+                validated = message_of(message.name, message.value, key, None, None)
+                await engine_of(client).send(validated._replace(name=name))
                 return True
-        if self._scheduled_answers and self._scheduled_answers[0][0] <= now:
-            await heapq.heappop(self._scheduled_answers)[2](client)
+        if self._scheduled_answers and self._scheduled_answers[0].at <= now:
+            await heapq.heappop(self._scheduled_answers).send(client)
             return True
         return False
 
@@ -133,13 +137,23 @@ class Script:
                 person.shown.append(request)
                 scripted_answer = person._take_answer_for(request)
                 if scripted_answer is not None:
-                    send_answer: Callable[[Client], Awaitable[None]] = partial(
-                        _send_answer, person, scripted_answer, len(person.shown) - 1
-                    )
-                    heapq.heappush(
-                        self._scheduled_answers,
-                        (now + scripted_answer.after_ms * US_PER_MS, next(self._sequence_numbers), send_answer),
-                    )
+                    send = partial(_send_answer, person, scripted_answer, len(person.shown) - 1)
+                    at = now + scripted_answer.after_ms * US_PER_MS
+                    heapq.heappush(self._scheduled_answers, _ScheduledAnswer(at, next(self._sequence_numbers), send))
+
+
+def _topic_for(message: Message, topics: list[Any]) -> tuple[str, str] | None:
+    """Return the name and key under which a message is sent, or None if it must stay unsent.
+
+    A message without a key takes both from the first matching wait in `topics`. The name of a wait for a call ends in
+    `SUFFIX`.
+    """
+    if message.key:
+        return message.name, message.key
+    for name, key in topics:
+        if name.removesuffix(SUFFIX) == message.name:
+            return None if key is None else (name, key)
+    return None
 
 
 def _copy_of(person: Person) -> Person:

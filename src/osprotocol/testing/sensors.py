@@ -105,13 +105,16 @@ def _on_call(frame: FrameType, event: str, function: Any) -> None:
                 _report(frame, *_FORBIDDEN_FUNCTIONS[function])
         elif name in ("now", "utcnow", "today") and isinstance(owner, type) and issubclass(owner, date):
             _report(frame, f"calls {owner.__name__}.{name}()", _TIME_ADVICE)
-        # `Random()` without a seed calls the C method `seed` from `Random.seed(a=None)`, which seeds from the system.
-        elif owner is _GENERATOR or (
-            name == "seed" and isinstance(owner, random.Random) and frame.f_locals.get("a", 0) is None
-        ):
+        elif owner is _GENERATOR or _seeds_from_system(frame, owner, name):
             _report(frame, f"calls random.{name}()", _RANDOM_ADVICE)
         elif name in ("write", "writelines") and isinstance(owner, io.TextIOWrapper | io.BufferedWriter | io.FileIO):
             _report(frame, "writes to a file", _EFFECT_ADVICE, is_effect=True)
+
+
+def _seeds_from_system(frame: FrameType, owner: object, name: str) -> bool:
+    """Return whether a call of the C method `name` of `owner` comes from ``Random()`` without a seed."""
+    # The calling frame is then that of `Random.seed(a=None)`.
+    return name == "seed" and isinstance(owner, random.Random) and frame.f_locals.get("a", 0) is None
 
 
 def _on_audit(event: str, arguments: tuple[Any, ...]) -> None:
@@ -142,11 +145,8 @@ def _report(frame: FrameType | None, action: str, advice: str, *, is_effect: boo
     while frame is not None:
         file, module = frame.f_code.co_filename, str(frame.f_globals.get("__name__"))
         owner = owner_of(file)
-        if (
-            file.startswith(_HARMLESS_PATHS)
-            or file.startswith(_CONVERSION_PATHS)
-            or module.partition(".")[0] in _LOGGING_PACKAGES
-        ):
+        is_logging = module.partition(".")[0] in _LOGGING_PACKAGES
+        if is_logging or file.startswith(_HARMLESS_PATHS) or file.startswith(_CONVERSION_PATHS):
             return
         if owner == "ours":
             break
@@ -160,9 +160,6 @@ def _report(frame: FrameType | None, action: str, advice: str, *, is_effect: boo
             action = f"calls {module}.{frame.f_code.co_name}()"
         frame = frame.f_back
     if location is not None:
-        consequence = (
-            "Every replay does that again"
-            if advice not in (_TIME_ADVICE, _RANDOM_ADVICE)
-            else "A replay gets another value"
-        )
+        reads_value = advice in (_TIME_ADVICE, _RANDOM_ADVICE)
+        consequence = "A replay gets another value" if reads_value else "Every replay does that again"
         violations.append(f"{location}: workflow code {action}. {consequence}; {advice}.")

@@ -71,11 +71,9 @@ class Awaited:
                 continue
             key = request.id, request.revision
             waited_s = now - self._first_seen_by_request.setdefault(key, previous_since.get(key, now))
-            if (
-                waited_s >= _TIMEOUT_S
-                and not ended.done()
-                and (waited_s >= _TIMEOUT_WITH_BUSY_TASKS_S or not any(map(_may_answer, asyncio.all_tasks())))
-            ):
+            if waited_s < _TIMEOUT_S or ended.done():
+                continue
+            if waited_s >= _TIMEOUT_WITH_BUSY_TASKS_S or not any(map(_may_answer, asyncio.all_tasks())):
                 problem = f"run {request.run_id} of workflow {request.workflow!r} needs attention, and nobody answers"
                 ended.set_exception(AssertionError(f"{problem}: {request.prompt}"))
 

@@ -117,6 +117,9 @@ class Trial:
         is_void: an `at_most_once` step was interrupted and had to be executed again, so a difference proves nothing.
         on_crash: called after the crashed process has closed and before the next one opens.
         patience_s: how long, in real time, the steps that are running at the crash have to finish.
+        script: the scripted people and messages. `run` sets it.
+        engine: the engine of the current process. `_open_process` sets it.
+        _crash_at: `Plan.crash_at` until the crash has happened, and then None.
         _is_frozen: the process has crashed, and `_restart` has not replaced it yet.
         _is_external_commit: the current commit holds a start or an answer, which come from outside the worker.
         _count_by_point: how often each event has occurred, by its `Point` with the number 0.
@@ -143,14 +146,16 @@ class Trial:
         self.path = path
         self._clock = VirtualClock(START + timedelta(milliseconds=1_001 * number))
         self._ids = Ids(number)
-        self._is_frozen = self._is_external_commit = False
+        self._is_frozen = False
+        self._is_external_commit = False
         self._count_by_point: Counter[Point] = Counter()
         self._completed_step_names: set[str | None] = set()
         self._crash_at = plan.crash_at
         self._options_by_run: dict[str, Any] = {}
         self._client: Client | None = None
         self._last_operation: Operation | None = None
-        notes.saves.cut, notes.saves.on_cut = plan.cut, self._crash_after_queued
+        notes.saves.cut = plan.cut
+        notes.saves.on_cut = self._crash_after_queued
 
     async def run(self, run: Run[Any], people: People, messages: Sequence[Message]) -> None:
         """Start the run, and drive it until it ends or nothing can move it any more."""
@@ -202,6 +207,10 @@ class Trial:
             )
             for key, events in self.events.items()
         )
+
+    def _spot_of(self, run_id: str, position: str | None) -> Spot:
+        """Return the name by which all trials know a position of a run. None stands for the run itself."""
+        return Spot(self.notes.runs.get(run_id, ""), position or "")
 
     # ---------------------------------------------------------------- processes
 
@@ -269,22 +278,22 @@ class Trial:
         points = []
         for dirty_run in transaction.dirty_runs:
             for event in dirty_run.events:
-                point = Point(
-                    Spot(self.notes.runs.get(dirty_run.state.id, ""), event.position or ""), event.type, event.name, 0
-                )
+                point = Point(self._spot_of(dirty_run.state.id, event.position), event.type, event.name, number=0)
                 points.append(point._replace(number=self._count_by_point[point]))
                 self._count_by_point[point] += 1
         if self._is_external_commit:
             return  # Starts and answers come from another process, which does not crash.
         if self._is_frozen or self._crash_at in points:
-            self._is_frozen, self._crash_at = True, None
+            self._is_frozen = True
+            self._crash_at = None
             raise EngineClosedError  # Unlike an error of the store, this error is never logged.
         for point in points:
             # One point is enough for a commit. But the first completion of each step name gets its own, so that each
             # step is repeated in some trial even if its result lands in another commit there.
-            if point is points[0] or (point.type == "step.completed" and point.name not in self._completed_step_names):
+            is_new_completion = point.type == "step.completed" and point.name not in self._completed_step_names
+            if point is points[0] or is_new_completion:
                 self.points.append(point)
-            if point.type == "step.completed":
+            if is_new_completion:
                 self._completed_step_names.add(point.name)
 
     def _after_commit(self, batch: CommitBatch) -> None:
@@ -302,7 +311,8 @@ class Trial:
                     run_id = decode(event.value)["runId"]
                     if run_id not in self.notes.runs:
                         self.notes.starts.setdefault(run_id, f"{self.notes.runs[state.id]}/{event.position}")
-        self.commits += any(events for _, events in batch.changes.values())
+        if any(events for _, events in batch.changes.values()):
+            self.commits += 1
         self.engine._on_commit(batch)
 
     async def _restart(self) -> None:
@@ -310,7 +320,7 @@ class Trial:
         self._options_by_run = dict(self.engine.callbacks.options_by_run)
         await self.close()
         recorded_spots = {
-            Spot(self.notes.runs.get(self.states[key].id, ""), event.position or "")
+            self._spot_of(self.states[key].id, event.position)
             for key, events in self.events.items()
             for event in events
             if event.type in ("step.completed", "step.failed") and event.number > self.states[key].chapter
@@ -342,11 +352,9 @@ class Trial:
             return not any(
                 branch.step is not None for attempt in attempts for branch in attempt.scheduler.branches.values()
             )
-        if (
-            not (engine.writer.is_idle and engine.readers.is_idle)
-            or engine.worker.tasks.pending
-            or engine.callbacks._runner_by_run
-        ):
+        if not (engine.writer.is_idle and engine.readers.is_idle):
+            return False
+        if engine.worker.tasks.pending or engine.callbacks._runner_by_run:
             return False
         return not any(
             attempt.pending_work.is_active or attempt.local(IdleChecks) or attempt.claim.is_over for attempt in attempts
@@ -358,22 +366,32 @@ class Trial:
         While a step runs, the next timer fires once its remaining duration has passed in real time, so that timeouts
         work. In a frozen process, the wait ends after `patience_s`.
         """
-        quiet_rounds, seen_commits, last_progress_s = 0, self.commits, monotonic_s()
+        quiet_rounds = 0
+        seen_commits = self.commits
+        last_progress_s = monotonic_s()
         while quiet_rounds < _QUIET_ROUNDS and self.commits <= _MAX_COMMITS:
             quiet_rounds = quiet_rounds + 1 if self._is_quiet else 0
             await asyncio.sleep(0 if quiet_rounds else _POLL_S)
             if self.commits != seen_commits:
-                quiet_rounds, seen_commits, last_progress_s = 0, self.commits, monotonic_s()
-            waited_s, next_timer_at = monotonic_s() - last_progress_s, self._clock._next_at
-            if self._is_frozen and waited_s > self.patience_s:
-                return
-            if (
-                not self._is_frozen
-                and next_timer_at is not None
-                and waited_s > max(_MIN_REAL_WAIT_S, (next_timer_at - self._clock.now()) / US_PER_S)
-            ):
+                seen_commits = self.commits
+                quiet_rounds = 0
+                last_progress_s = monotonic_s()
+            waited_s = monotonic_s() - last_progress_s
+            if self._is_frozen:
+                if waited_s > self.patience_s:
+                    return
+            elif self._is_timer_due_after(waited_s):
                 self._clock._fire_next()
-                quiet_rounds, last_progress_s = 0, monotonic_s()
+                quiet_rounds = 0
+                last_progress_s = monotonic_s()
+
+    def _is_timer_due_after(self, waited_s: float) -> bool:
+        """Return whether the next timer's remaining duration has passed in `waited_s` seconds of real time."""
+        timer_at = self._clock._next_at
+        if timer_at is None:
+            return False
+        remaining_s = (timer_at - self._clock.now()) / US_PER_S
+        return waited_s > max(_MIN_REAL_WAIT_S, remaining_s)
 
     def _jump(self) -> bool:
         """Move the clock to the next timer, scripted answer or message, and return whether there is one."""
@@ -387,16 +405,13 @@ class Trial:
 
     def _open_requests(self) -> list[tuple[Spot, RequestState]]:
         """Return the open requests of all runs with their spots, in an order that is the same in every trial."""
-        requests = [
-            (Spot(self.notes.runs.get(state.id, ""), request.position or ""), request)
-            for state in self.states.values()
-            if state.open_requests
-            for request in map(
-                RequestState._make, self.engine.store.loop_reader.rows("open_requests", (state.key, None))
-            )
-        ]
-        # Sort by opening time, and then by spot. Comparing lengths first puts position "9" before "10".
-        return sorted(requests, key=lambda pair: (pair[1].opened_at, [(len(part), part) for part in pair[0]]))
+        requests = []
+        for state in self.states.values():
+            if state.open_requests:
+                rows = self.engine.store.loop_reader.rows("open_requests", (state.key, None))
+                for request in map(RequestState._make, rows):
+                    requests.append((self._spot_of(state.id, request.position), request))
+        return sorted(requests, key=_request_order)
 
     async def _answer_or_send(self) -> bool:
         """Answer one request or send one message, and return whether there was anything to do."""
@@ -420,20 +435,30 @@ class Trial:
         # A later revision means that the first answer did not settle the request.
         if call is not None and call.returned is not None and request.revision == 1:
             value, definition = call.returned
-            answer = {"action": "skip", "value": decode(definition.result.dump(value)[0])}
+            data, _ = definition.result.dump(value)
+            answer = {"action": "skip", "value": decode(data)}
         _, open_request = await self.client.find_request(request.id)
         try:
             await open_request.respond(answer)
-        # The result is too large for an answer.
-        except LimitExceededError:
-            await open_request.respond(answer := "retry")
-        self.is_void |= answer == "retry" and (call is not None or request.revision > 1)
+        except LimitExceededError:  # The result is too large for an answer.
+            answer = "retry"
+            await open_request.respond(answer)
+        had_begun = call is not None or request.revision > 1
+        if answer == "retry" and had_begun:
+            self.is_void = True
 
     def _why_stuck(self, workflow_location: str) -> str:
         """Return why the run cannot move: its oldest open request, or else a general message at `workflow_location`."""
-        for spot, request in self._open_requests():
+        if requests := self._open_requests():
+            spot, request = requests[0]
             return f"{self.notes.places.get(spot, workflow_location)}: {self.script.why_open(request)}"
         return f"{workflow_location}: the run waits for something that nothing brings about."
+
+
+def _request_order(spot_and_request: tuple[Spot, RequestState]) -> tuple[int, list[tuple[int, str]]]:
+    """Return a sort key: the opening time, and then the spot. Comparing lengths puts position "9" before "10"."""
+    spot, request = spot_and_request
+    return request.opened_at, [(len(text), text) for text in spot]
 
 
 def _leaves_of_error(error: RunError) -> Leaves:

@@ -111,8 +111,9 @@ class Notes:
         one with that checkpoint reuse their results, unless the result is an iterator, which is used up.
         """
         if self.saves.cut is None:
-            return self.only_repeats not in (None, before.name)
-        is_used_up = before.returned is not None and isinstance(before.returned[0], Iterator | AsyncIterator)
+            return self.only_repeats is not None and self.only_repeats != before.name
+        value, _ = before.returned or (None, None)
+        is_used_up = isinstance(value, Iterator | AsyncIterator)
         return spot != self.saves.cut.spot and not is_used_up
 
 
@@ -151,7 +152,9 @@ class Placed(Attempt):
         branch = super().enter(call)
         # `call[1]` is the code object of the caller. The new operation takes the next position in its branch.
         if owner_of(call[1].co_filename) != "ours":
-            self.last_place = self.places[Spot(self.run, f"{branch.prefix}{branch.count + 1}")] = location_of(call)
+            position = f"{branch.prefix}{branch.count + 1}"
+            self.last_place = location_of(call)
+            self.places[Spot(self.run, position)] = self.last_place
         return branch
 
     def place_at(self, position: str) -> str:
@@ -236,13 +239,18 @@ class Watched(Placed):
 
         @functools.wraps(definition.function)
         def call(*args: Any, **kwargs: Any) -> Any:
-            step_try = _TryRecorder(self, definition, stand_in is None, args, kwargs)
+            step_try = _TryRecorder(self, definition, args, kwargs, tracks_variables=stand_in is None)
             try:
-                value = function(*args, **kwargs) if step_try.reused_result is None else step_try.reused_result[0]
+                if step_try.reused_result is None:
+                    value = function(*args, **kwargs)
+                else:
+                    value, _ = step_try.reused_result
             except Exception as error:
                 step_try.record_error(error)
                 raise
-            return finish(step_try, value) if is_async or inspect.iscoroutine(value) else step_try.record_result(value)
+            if is_async or inspect.iscoroutine(value):
+                return finish(step_try, value)
+            return step_try.record_result(value)
 
         return replace(definition, function=call, is_async=is_async)
 
@@ -258,13 +266,14 @@ class Watched(Placed):
 
         `execute` runs the step in its process. It is not called if the result from before the crash is reused.
         """
-        # False skips the tracking of variables, because another process cannot change those of this one.
-        step_try = _TryRecorder(self, definition, False, args, kwargs)
+        # Another process cannot change the variables of this one.
+        step_try = _TryRecorder(self, definition, args, kwargs, tracks_variables=False)
         try:
-            earlier_result = step_try.reused_result
-            data, value = (
-                await execute(*args, **kwargs) if earlier_result is None else definition.result.dump(earlier_result[0])
-            )
+            if step_try.reused_result is None:
+                data, value = await execute(*args, **kwargs)
+            else:
+                earlier_value, _ = step_try.reused_result
+                data, value = definition.result.dump(earlier_value)
         except Exception as error:
             step_try.record_error(error)
             raise
@@ -285,9 +294,10 @@ class _TryRecorder:
         self,
         attempt: Watched,
         definition: StepDefinition,
-        tracks_variables: bool,
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
+        *,
+        tracks_variables: bool,
     ) -> None:
         notes, step = attempt._notes, cast(RunningStep, running.get())
         spot = Spot(attempt.run, step.position)

@@ -109,7 +109,7 @@ class ProcessCalls:
             if call.is_for_caller and "result" not in call.record.fields:
                 self.resumed = call
             elif call.is_deferred:
-                self._write_result(call, STALE_CALL_TEXT, is_ours=False)
+                self._write_result(call, STALE_CALL_TEXT, belongs_to_step=False)
 
     def write_results(self) -> None:
         """Add results to the transcript for the open calls whose records have one."""
@@ -161,10 +161,10 @@ class ProcessCalls:
         """Return the open calls of the main agent."""
         return [call for call in self._transcript.calls if call.is_open and not call.is_of_subagent]
 
-    def _write_result(self, call: TranscriptCall, fallback: str = "", *, is_ours: bool = True) -> None:
+    def _write_result(self, call: TranscriptCall, fallback: str = "", *, belongs_to_step: bool = True) -> None:
         """Write a call's recorded result to the transcript, or the error text `fallback` if it has none.
 
-        Any notice that our hook had for the model is added. See `SessionTranscript.write` for `is_ours`.
+        Any notice that our hook had for the model is added. See `SessionTranscript.write` for `belongs_to_step`.
         """
         fields = call.record.fields
         result = {"content": fields.get("result", fallback)}
@@ -173,7 +173,9 @@ class ProcessCalls:
         content = [{"type": "tool_result", "tool_use_id": call.id, **result}]
         if notice := fields.get("answer", {}).get("hookSpecificOutput", {}).get("additionalContext"):
             content.append({"type": "text", "text": notice})
-        self._transcript.write(is_ours=is_ours, type="user", message={"role": "user", "content": content})
+        self._transcript.write(
+            belongs_to_step=belongs_to_step, type="user", message={"role": "user", "content": content}
+        )
 
     async def find(self, hook_input: Any) -> TranscriptCall:
         """Return the call that a PreToolUse hook is asked about, and add it to `checked`.

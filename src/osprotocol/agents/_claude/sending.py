@@ -39,7 +39,9 @@ class StreamSender:
         `calls` supplies the tool names for results, which have only the id of their call.
         """
         self._tool_by_id = {call.id: call.tool for call in calls}
-        for entry in entries if self._stream else ():
+        if not self._stream:
+            return
+        for entry in entries:
             for block in blocks_of(entry, "text", "tool_use", "tool_result"):
                 if block["type"] == "tool_use":
                     self._send_tool(ToolUseBlock(block["id"], block["name"], block["input"]))

@@ -247,7 +247,7 @@ class _ClaudeProcess:
         finally:
             # Claude's own file is out of date if Claude has worked on a copy, or if we have written a deferral.
             has_deferred = part is not None and part.result.deferred_tool_use is not None
-            if transcript.added and (transcript.is_copy or has_deferred):
+            if transcript.added and (transcript.needs_copy or has_deferred):
                 self._calls.write_results()
                 # Without a part, this try may have lost the run, and another worker may be using the session.
                 await transcript.save(may_replace=part is not None)
@@ -264,7 +264,7 @@ class _ClaudeProcess:
             transcript.choose_copy(is_repeated=is_repeated, has_file_checkpoints=options.enable_file_checkpointing)
         else:
             self._calls.close_earlier_turn()
-        ignores_local_file = transcript.is_copy and options.session_store is None
+        ignores_local_file = transcript.needs_copy and options.session_store is None
         if session and not ignores_local_file:
             await transcript.save(may_replace=self._continues_turn)
         recovered_entries = transcript.added.get(MAIN_FILE, [])

@@ -53,10 +53,12 @@ class TurnCounter:
 
     def note(self, message: Message) -> None:
         """Count a message from Claude, if it belongs to a response of the main agent."""
-        if isinstance(message, AssistantMessage) and message.parent_tool_use_id is None:
+        if getattr(message, "parent_tool_use_id", None) is not None:
+            return  # The message belongs to a subagent.
+        if isinstance(message, AssistantMessage):
             self._message_ids.add(message.message_id)
-        elif isinstance(message, StreamEvent) and message.parent_tool_use_id is None:
-            self._stream_count += message.event.get("type") == "message_stop"
+        elif isinstance(message, StreamEvent) and message.event.get("type") == "message_stop":
+            self._stream_count += 1
 
     @property
     def count(self) -> int:
@@ -101,9 +103,9 @@ def spent_in(result: ResultMessage, earlier: list[ResultMessage], *, is_new: boo
     usd, tokens = result.total_cost_usd or 0, _all_tokens(result)
     main_agent_tokens = sum((result.usage or {}).get(name) or 0 for name in _TOKENS)
     if earlier:
-        return max(usd - (earlier[-1].total_cost_usd or 0), 0), max(
-            tokens - _all_tokens(earlier[-1]), main_agent_tokens
-        )
+        added_usd = usd - (earlier[-1].total_cost_usd or 0)
+        added_tokens = tokens - _all_tokens(earlier[-1])
+        return max(added_usd, 0), max(added_tokens, main_agent_tokens)
     if is_new or tokens <= main_agent_tokens:
         return usd, max(tokens, main_agent_tokens)
     # The totals include the older conversation, whose cost Claude does not report. Estimate this part's cost from its

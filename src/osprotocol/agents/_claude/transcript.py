@@ -5,9 +5,13 @@ subagent. Entries of the conversation have a ``uuid`` and point to their predece
 entries have neither. `SessionTranscript` is passed to the SDK as its session store, and so receives each new entry. It
 also finds the tool calls in the entries, and writes entries of its own to control which call Claude resumes.
 
+A *turn* is one call of `run_claude`, with one prompt. It takes several steps, each with its own Claude process, if
+calls need approvals: our PreToolUse hook (`_claude/hooks.py`) *defers* such a call, which ends the process, and the
+next step's process *resumes* it. `_claude/session.py` runs these steps.
+
 The journal has only the entries that this run has added. The session's *home*, which is Claude's local file or the
-user's own store, has what came before. It is also where a later *turn* (a new prompt) looks, so
-`SessionTranscript.save` keeps it up to date.
+user's own store, has what came before. It is also where a later turn looks, so `SessionTranscript.save` keeps it up to
+date.
 """
 
 from __future__ import annotations
@@ -41,6 +45,14 @@ _COPIED_FIELDS = ("sessionId", "timestamp", "cwd", "version", "isSidechain")
 class TranscriptCall:
     """A tool call in the transcript.
 
+    A call is *open* until it has a result. Meanwhile, one of two hooks may defer it:
+
+    - Our hook, because the tool policy asks for an approval. The call is then *held*, which its `record` says, and is
+      *waiting* until it has a result. Several calls can be held at once.
+    - A hook of the user's. The call is then *for the caller*.
+
+    `is_deferred` says only that the transcript has Claude's entry for a deferral, by whichever hook.
+
     Attributes:
         file: the name of its file.
         response: the ``uuid`` of the entry that contains the call.
@@ -67,7 +79,7 @@ class TranscriptCall:
 
     @cached_property
     def record(self) -> CallRecord:
-        """The call's record in the journal. `calls.py` lists its fields."""
+        """The call's record in the journal. `_claude/calls.py` lists its fields."""
         return CallRecord.in_step(self.response, self.index, tool="", arguments=None)
 
     @property
@@ -118,6 +130,36 @@ def _uuids(entries: list[Any]) -> set[str]:
     return {entry["uuid"] for entry in entries if "uuid" in entry}
 
 
+def _completed(home: list[Any], steps: list[Entries]) -> list[Any]:
+    """Return the home's entries, followed by the main file's entries of each step that the home lacks."""
+    home_uuids = _uuids(home)
+    entries = list(home)
+    for step in steps:
+        if _uuids(step.get(MAIN_FILE, [])) - home_uuids:
+            entries += step[MAIN_FILE]
+    return entries
+
+
+def _entries_before_turn(entries: list[Any], turn_entries: list[Any]) -> list[Any]:
+    """Cut a conversation off where a turn begins, because from there on only the journal's `turn_entries` count."""
+    turn_uuids = _uuids(turn_entries)
+    before_first_message = takewhile(lambda entry: entry.get("uuid") not in turn_uuids, entries)
+    # The turn may begin with bookkeeping entries. They have no uuid, so the cut misses them, and they would be doubled.
+    leading_bookkeeping = list(takewhile(lambda entry: "uuid" not in entry, turn_entries))
+    return [entry for entry in before_first_message if entry not in leading_bookkeeping]
+
+
+def _missing_in(home: list[Any], entries: list[Any]) -> list[Any]:
+    """Return the entries that must be added to the home. Claude's bookkeeping entries are not needed there."""
+    home_uuids = _uuids(home)
+    missing = [entry for entry in entries if "uuid" in entry and entry["uuid"] not in home_uuids]
+    # Our `FOR_CALLER` entry has no uuid. If it is saved, it is last in the home, or followed only by the entry from
+    # `SessionTranscript._resume_marker`.
+    if entries and entries[-1].get("type") == FOR_CALLER and entries[-1] not in home[-2:]:
+        missing.append(entries[-1])
+    return missing
+
+
 class SessionTranscript(SessionStore):
     """The transcript as one Claude process sees it, and the session store of that process.
 
@@ -133,7 +175,7 @@ class SessionTranscript(SessionStore):
         added: the entries that this step has added, in any of its tries.
         calls: the tool calls in `files`.
         session: the id of the session; empty until it is known.
-        is_copy: whether Claude must work on a temporary copy, which the SDK makes from `load`. That is needed if the
+        needs_copy: whether Claude must work on a temporary copy, which the SDK makes from `load`. That is needed if the
             local file is not as this run has left the session.
         is_closed: whether Claude's further entries are dropped, because they must not become part of the conversation.
         _grown: an event that is set whenever entries are added.
@@ -156,7 +198,7 @@ class SessionTranscript(SessionStore):
         self.added: Entries = {}
         self.calls: list[TranscriptCall] = []
         self.session = ""
-        self.is_copy = False
+        self.needs_copy = False
         self.is_closed = False
         self._grown = asyncio.Event()
         while stored := self._next_record().fields:
@@ -198,62 +240,53 @@ class SessionTranscript(SessionStore):
         )
         return str(max(sessions, key=lambda session: session["mtime"])["session_id"]) if sessions else ""
 
-    async def open(self, session: str, turns: list[Entries], parts: list[Entries]) -> None:
-        """Assemble the session from its home and the journal.
+    async def open(self, session: str, steps_before_turn: list[Entries], steps_of_turn: list[Entries]) -> None:
+        """Assemble the session from its home and the journal, and set `needs_copy`, which `choose_copy` may revise.
 
         Args:
             session: the id of the session; empty for a new one.
-            turns: the entries that each step of this run's earlier turns has added to the session.
-            parts: the entries that each earlier step of this turn has added.
+            steps_before_turn: the entries that each step of this run's earlier turns has added to the session.
+            steps_of_turn: the entries that each earlier step of this turn has added.
 
         Raises:
             FileNotFoundError: this turn continues a conversation that this machine does not have.
         """
         self.session = session
         home = await self._read_home()
-        home_uuids = _uuids(home)
-        turn_entries = [entry for part in (*parts, self.added) for entry in part.get(MAIN_FILE, ())]
-        turn_uuids = _uuids(turn_entries)
-        leading_metadata = list(takewhile(lambda entry: "uuid" not in entry, turn_entries))
-        # The earlier conversation is the home, plus those steps of earlier turns that the home lacks.
-        earlier_entries = list(home)
-        for part in turns:
-            if _uuids(part.get(MAIN_FILE, [])) - home_uuids:
-                earlier_entries += part[MAIN_FILE]
-        # Cut it off where this turn begins, because from there on only the journal counts.
-        earlier_entries = [
-            entry
-            for entry in takewhile(lambda entry: entry.get("uuid") not in turn_uuids, earlier_entries)
-            if entry not in leading_metadata
-        ]
-        # The first message of this turn must find its predecessor.
-        parent_uuid = turn_entries[len(leading_metadata)].get("parentUuid") if turn_uuids else None
+        steps = [*steps_of_turn, self.added]
+        turn_entries = [entry for step in steps for entry in step.get(MAIN_FILE, ())]
+        earlier_entries = _entries_before_turn(_completed(home, steps_before_turn), turn_entries)
+        first_message = next((entry for entry in turn_entries if "uuid" in entry), None)
+        parent_uuid = None if first_message is None else first_message.get("parentUuid")
         if parent_uuid is not None and parent_uuid not in _uuids(earlier_entries):
             raise FileNotFoundError(
                 f"The earlier turns of Claude's session {session} are not on this machine. "
                 "Share CLAUDE_CONFIG_DIR or a session_store between the workers, and retry the run"
             )
-        for part in ({MAIN_FILE: earlier_entries}, *parts, self.added):
-            for name, entries in part.items():
+        self._index(MAIN_FILE, earlier_entries)
+        for step in steps:
+            for name, entries in step.items():
                 self._index(name, entries)
-        self.is_copy = bool(turn_uuids) and _uuids(self.files[MAIN_FILE]) != home_uuids
+        # A turn that has no message yet simply continues the home.
+        self.needs_copy = first_message is not None and _uuids(self.files[MAIN_FILE]) != _uuids(home)
 
     def choose_copy(self, *, is_repeated: bool, has_file_checkpoints: bool) -> None:
-        """Revise `is_copy` for a turn that continues. Call this after `open`, once our own entries are written.
+        """Revise `needs_copy` for a turn that continues. Call this after `open`, once our own entries are written.
 
         Args:
             is_repeated: whether the step has had an earlier try.
             has_file_checkpoints: whether Claude keeps checkpoints of files, which do not work with a temporary copy.
         """
         if has_file_checkpoints:
-            self.is_copy = False
+            self.needs_copy = False
         elif is_repeated or self.added:
             # The process of an earlier try may still be writing to the local file.
-            self.is_copy = True
+            self.needs_copy = True
 
-    def executed_calls(self, parts: list[Entries]) -> list[TranscriptCall]:
-        """Return the calls whose tools have run, in this step or in the earlier steps that added `parts`."""
-        responses = _uuids([entry for part in (*parts, self.added) for entries in part.values() for entry in entries])
+    def executed_calls(self, earlier_steps: list[Entries]) -> list[TranscriptCall]:
+        """Return the calls whose tools have run, in this step or in the steps that added `earlier_steps`."""
+        files = (entries for step in (*earlier_steps, self.added) for entries in step.values())
+        responses = _uuids([entry for entries in files for entry in entries])
         calls_in_steps = (call for call in self.calls if call.response in responses)
         return [call for call in calls_in_steps if call.outcome == "result" or call.record.fields.get("executed")]
 
@@ -289,17 +322,17 @@ class SessionTranscript(SessionStore):
             files.setdefault(name, []).extend(entries)
         self.wake_waiters()
 
-    def write(self, *, is_ours: bool = True, **fields: Any) -> None:
-        """Append an entry of our own making to the main file, linked to the last entry.
+    def write(self, *, belongs_to_step: bool = True, **fields: Any) -> None:
+        """Append an entry of our own making to the main file. Except for `FOR_CALLER`, it is linked to the last entry.
 
-        With `is_ours` False, the entry completes an earlier turn, so it is not stored with this step.
+        With `belongs_to_step` False, the entry completes an earlier turn, so it is not stored with this step.
         """
         last = next((entry for entry in reversed(self.files[MAIN_FILE]) if "uuid" in entry), {"uuid": None})
         copied_fields = {name: last.get(name) for name in _COPIED_FIELDS}
         chained = copied_fields | {"parentUuid": last["uuid"], "uuid": random_uuid()}
         # Our `FOR_CALLER` entry is bookkeeping, so it is not part of the chain.
         new_entry = fields if fields["type"] == FOR_CALLER else chained | fields
-        if is_ours:
+        if belongs_to_step:
             self._add(MAIN_FILE, [new_entry])
         else:
             self._index(MAIN_FILE, [new_entry])
@@ -327,21 +360,17 @@ class SessionTranscript(SessionStore):
         lack has *diverged*. It is replaced only with `may_replace`, and is then kept as a backup.
         """
         home, entries = await self._read_home(), self.files[MAIN_FILE]
-        home_uuids, our_uuids = _uuids(home), _uuids(entries)
+        our_uuids = _uuids(entries)
         before = list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))
         if _uuids(before):
             # Claude resumed the session by its title or path, so `open` could not read its beginning.
             entries = before + entries
-        missing = [entry for entry in entries if "uuid" in entry and entry["uuid"] not in home_uuids]
-        # Our `FOR_CALLER` entry has no uuid. If it is saved, it is last in the home, or followed only by the entry from
-        # `_resume_marker`.
-        if entries and entries[-1].get("type") == FOR_CALLER and entries[-1] not in home[-2:]:
-            missing.append(entries[-1])
+        missing = _missing_in(home, entries)
         if self._user_store is not None:
             if missing:
                 await self._user_store.append(self._key(), missing + self._resume_marker())
             return
-        has_diverged = bool(home_uuids - _uuids(entries))
+        has_diverged = bool(_uuids(home) - _uuids(entries))
         must_write = may_replace if has_diverged else bool(missing)
         if must_write:
             await asyncio.to_thread(self._replace_local_file, entries + self._resume_marker(), keeps_old=has_diverged)
@@ -410,7 +439,7 @@ class SessionTranscript(SessionStore):
     async def load(self, key: Any) -> list[Any] | None:
         """Return the entries from which the SDK resumes a file, or None to let Claude use its local file."""
         name = key.get("subpath") or MAIN_FILE
-        if self.is_copy and self.files.get(name):
+        if self.needs_copy and self.files.get(name):
             return self.files[name] + (self._resume_marker() if name == MAIN_FILE else [])
         return None if self._user_store is None else await self._user_store.load(self._key(key))
 

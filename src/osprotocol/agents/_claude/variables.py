@@ -46,8 +46,12 @@ class VariableChanges:
 
     def __init__(self, variables: ClosureVariables, step: object) -> None:
         run = this_run()
-        self._variables, self._step, self._running = variables, step, run.local(_RunningSteps)
-        self._roots, self._record_count, self._has_overlap = variables.shared or {}, 0, False
+        self._variables = variables
+        self._step = step
+        self._running = run.local(_RunningSteps)
+        self._roots = variables.shared or {}
+        self._record_count = 0
+        self._has_overlap = False
         self._digests: dict[str, str] = {}
         self._trackers = {
             name: run.track_changes(name, root, reports_losses=False) for name, root in self._roots.items()
@@ -55,7 +59,7 @@ class VariableChanges:
 
     def _next_record(self) -> CallRecord:
         """Return the next record of the series. Its fields are empty unless an earlier try has stored it."""
-        return CallRecord.in_step(self._step, self._record_count, "variables", None)
+        return CallRecord.in_step(self._step, self._record_count, tool="variables", arguments=None)
 
     def _digest(self, name: str) -> str:
         return digest_of_data(self._roots[name])
@@ -63,23 +67,7 @@ class VariableChanges:
     @asynccontextmanager
     async def recording(self) -> AsyncIterator[None]:
         """Wrap one try of the step: apply the changes of earlier tries first, and store the new ones at the end."""
-        stored: list[Any] = []
-        while fields := self._next_record().fields:
-            stored, self._record_count, self._has_overlap = (
-                stored + fields["changes"],
-                self._record_count + 1,
-                fields["overlap"],
-            )
-        with self._variables.restored():
-            for name, before, _, changes in stored:
-                # A concurrent step may already have applied the same change. So after an overlap, apply a change only
-                # to the state that it was made in.
-                if not self._has_overlap or self._digest(name) == before:
-                    self._trackers[name].apply(changes, has_displaced_steps=False)
-        # Warn if an object has not ended up in its last stored state.
-        for name, after in {name: after for name, _, after, _ in stored if self._has_overlap}.items():
-            if self._digest(name) != after:
-                warn(f"{name} may lack what Claude's tools changed in it before an interruption", in_steps=True)
+        self._apply_earlier_tries()
         self._running.append(self)
         try:
             await self.store()
@@ -87,6 +75,26 @@ class VariableChanges:
         finally:
             self._running.remove(self)
             await self.store()
+
+    def _apply_earlier_tries(self) -> None:
+        """Load the records of the step's earlier tries, and repeat their changes."""
+        stored: list[Any] = []
+        while fields := self._next_record().fields:
+            stored += fields["changes"]
+            self._has_overlap = fields["overlap"]
+            self._record_count += 1
+        with self._variables.restored():
+            for name, before, _, changes in stored:
+                # A concurrent step may already have applied the same change. So after an overlap, apply a change only
+                # to the state that it was made in.
+                if not self._has_overlap or self._digest(name) == before:
+                    self._trackers[name].apply(changes, has_displaced_steps=False)
+        if not self._has_overlap:
+            return
+        last_digest_by_name = {name: after for name, _, after, _ in stored}
+        for name, last_digest in last_digest_by_name.items():
+            if self._digest(name) != last_digest:
+                warn(f"{name} may lack what Claude's tools changed in it before an interruption", in_steps=True)
 
     async def store(self) -> None:
         """Store the new changes of all running Claude steps. They become durable with the run's next write."""
@@ -101,15 +109,19 @@ class VariableChanges:
             with suppress(WorkflowDefinitionError):
                 # The empty string is the tracker's id for the only call that it watches, and ``claude`` is the step's
                 # name.
-                if (changes := tracker.record("", "claude")) or name not in self._digests:
-                    before, self._digests[name] = self._digests.get(name), self._digest(name)
-                    new_changes += [[name, before, self._digests[name], changes]] if changes else []
+                changes = tracker.record("", "claude")
+                before = self._digests.get(name)
+                if changes or name not in self._digests:
+                    self._digests[name] = self._digest(name)
+                if changes:
+                    new_changes.append([name, before, self._digests[name], changes])
             # Take a new snapshot, with which the next `record` compares.
             await tracker.watch("", _nothing)
         has_overlap = self._has_overlap or (bool(self._trackers) and len(self._running) > 1)
         if new_changes or has_overlap != self._has_overlap:
             self._next_record().update(changes=new_changes, overlap=has_overlap)
-            self._record_count, self._has_overlap = self._record_count + 1, has_overlap
+            self._record_count += 1
+            self._has_overlap = has_overlap
 
 
 async def _nothing() -> None:

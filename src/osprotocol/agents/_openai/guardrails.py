@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 from agents import FunctionTool, ToolGuardrailFunctionOutput, ToolInputGuardrail, ToolOutputGuardrail
 
@@ -69,7 +69,8 @@ def _recorded(run: Callable[..., Any]) -> Any:
             has_passed = record.key is not None or ("verdicts" in record.fields and not scope.is_granted(call))
             return ToolGuardrailFunctionOutput.allow(decision.output_info) if has_passed else decision
 
-        stage, name = "input" if is_input else _output_stage(data.output), _name_of(guardrail)
+        stage = "input" if is_input else _output_stage(data.output)
+        name = _name_of(guardrail)
         decision = await _GuardrailRun(record, call.tool, f"{stage} {name}").run(ask)
         if decision.behavior["type"] == "reject_content" and stage not in record.fields:
             record.update_after_replay(**{stage: [name, decision.behavior["message"]]})
@@ -92,7 +93,10 @@ def earlier_rejection(record: CallRecord) -> str | None:
 
     If the SDK calls the tool despite such a rejection, a deploy has removed that guardrail.
     """
-    return record.fields["input"][1] if "input" in record.fields else None
+    if "input" not in record.fields:
+        return None
+    _, message = record.fields["input"]
+    return cast(str, message)
 
 
 def as_filtered(record: CallRecord, tool: FunctionTool, output: Any) -> Any:
@@ -100,10 +104,13 @@ def as_filtered(record: CallRecord, tool: FunctionTool, output: Any) -> Any:
 
     A guardrail that still exists gets the real output, and repeats its recorded decision itself.
     """
-    name, message = (
-        record.fields.get(_output_stage(output), (None, output)) if "guards" in record.fields else (None, output)
-    )
-    return output if any(_name_of(guardrail) == name for guardrail in tool.tool_output_guardrails or ()) else message
+    # Without any guardrail's record, there is no need to compute the digest of the output.
+    rejection = record.fields.get(_output_stage(output)) if "guards" in record.fields else None
+    if rejection is None:
+        return output
+    name, message = rejection
+    still_exists = any(_name_of(guardrail) == name for guardrail in tool.tool_output_guardrails or ())
+    return output if still_exists else message
 
 
 def objection_to(scope: AgentScope, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> str | None:

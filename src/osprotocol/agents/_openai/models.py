@@ -28,8 +28,7 @@ from openai import BaseModel
 from openai.types.responses import Response, ResponseStreamEvent, ResponseUsage
 from pydantic_core import to_jsonable_python
 
-from osprotocol.agents import _calls
-from osprotocol.agents._calls import ModelToolCall
+from osprotocol.agents._calls import ModelToolCall, ResponseCalls
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded, record_of
 from osprotocol.agents._openai.proxies import Proxy, Substitute, register_substitutes
 from osprotocol.agents._openai.scope import AgentScope, ToolCall
@@ -134,9 +133,9 @@ class _ModelInSteps(Proxy):
         recorded = record_of(name, None) if transcript.stream else None
         step_result = await as_step(name, None, request, codec=codec, settings=settings, raises=(Exception,))
         response = _response_of(step_result) if isinstance(step_result, list) else step_result
-        scope.response, scope.outputs, scope.objections, scope.turn = response.output, {}, {}, scope.turn + 1
+        scope.begin_turn(response.output)
         said = _said_in(response)
-        scope.calls = _calls.ResponseCalls([scope.turn, response.response_id], said.calls)
+        scope.calls = ResponseCalls([scope.turn, response.response_id], said.calls)
         # A replayed step has made no draft, so tell the transcript what an earlier pass has streamed.
         if recorded is not None and not transcript.unsettled:
             transcript.revise(transcript.replayed(recorded), said, is_sent=True)
@@ -162,6 +161,7 @@ class _ModelInSteps(Proxy):
         """Start a stream that includes token usage, unless the user has set that option or the server rejects it."""
         stream: Callable[..., AsyncIterator[Any]] = self._target.stream_response
         plain_stream = partial(stream, *args, **kwargs)
+        # The SDK passes the settings by name or as the third argument.
         settings = kwargs["model_settings"] if "model_settings" in kwargs else args[2]
         extras = {*(settings.extra_body or ()), *(settings.extra_args or ())}
         has_chosen = settings.include_usage is not None or "stream_options" in extras
@@ -221,8 +221,8 @@ def _response_of(events: list[Any]) -> ModelResponse:
     """
     for event in events:
         if event.type in _FAILURE_EVENT_TYPES:
-            reason = getattr(event, "response", None)
-            reason = event if reason is None else reason.error or reason.incomplete_details
+            failed = getattr(event, "response", None)
+            reason = event if failed is None else failed.error or failed.incomplete_details
             raise ModelBehaviorError(f"the response of the model ended with {event.type}: {reason}")
     response = next((event.response for event in events if event.type == "response.completed"), None)
     if response is None:

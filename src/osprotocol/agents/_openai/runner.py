@@ -68,22 +68,21 @@ def install() -> None:
     Runner.run_streamed = classmethod(cast("Any", durable_run_streamed))
 
 
-def _claim_run(current_run: AgentScope, agent: Agent[Any], options: dict[str, Any]) -> bool:
+def _claim_run(scope: AgentScope, agent: Agent[Any], options: dict[str, Any]) -> bool:
     """Claim a call of the runner for the scope if the scope expects it, and return whether it does.
 
     If so, the session in `options` is replaced with a durable proxy, or a warning says why that is not possible.
     """
-    if not current_run.expects_runner or agent.name != current_run.agent:
+    if not scope.expects_runner or agent.name != scope.agent:
         return False
-    current_run.expects_runner = False
+    scope.expects_runner = False
     if (session := options.get("session")) is not None:
         # Old releases only: up to late 0.1, only the session of the outermost agent was durable.
-        is_old = is_old_journal() and current_run.options.agent != current_run.agent
-        if (
-            problem := "was not in the release that began this run" if is_old else durability_problem_of(session)
-        ) is None:
+        is_old = is_old_journal() and scope.options.agent != scope.agent
+        problem = "was not in the release that began this run" if is_old else durability_problem_of(session)
+        if problem is None:
             warn_of_direct_writes(session)
-            options["session"] = DurableSession.wrap(current_run, None, session)
+            options["session"] = DurableSession.wrap(scope, None, session)
         else:
             warn(f"the session of agent {agent.name!r} is not durable: it {problem}")
     return True

@@ -1,6 +1,6 @@
 """The state of one agent run of the OpenAI Agents SDK in a workflow, and the approval of its tool calls.
 
-`run_agent` creates a `AgentScope`, and so does each agent that runs inside it, for example as a tool. The proxies in
+`run_agent` creates an `AgentScope`, and so does each agent that runs inside it, for example as a tool. The proxies in
 `models.py` and `tools.py` use the scope to name their steps and to find the records of calls.
 
 A tool call is decided in one of two ways. If the tool has ``needs_approval``, the SDK ends its run with
@@ -16,7 +16,7 @@ import json
 from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from agents import FunctionTool, ModelProvider, RunResult, RunResultStreaming, RunState
 from agents.items import ToolApprovalItem
@@ -109,6 +109,20 @@ def _parses_arguments(tool: FunctionTool) -> bool:
     return hasattr(tool, "__wrapped__") or (origin is not None and origin.type != "function")
 
 
+class _InnerInterruption(NamedTuple):
+    """A call at which an agent that is used as a tool has stopped for an approval.
+
+    Attributes:
+        identity: the result of `_identity` for the call.
+        scope: the scope that the call belongs to.
+        outer_call_id: the id of the outer scope's tool call that leads to that scope.
+    """
+
+    identity: object
+    scope: AgentScope
+    outer_call_id: str
+
+
 @dataclass(eq=False)
 class AgentScope:
     """One `Runner.run`, together with the runs that continue it after approvals. Call ids are unique only in a scope.
@@ -166,7 +180,15 @@ class AgentScope:
 
     def expect_runner(self) -> None:
         """Make the agent's next `Runner.run` belong to this scope."""
-        self.expects_runner, self.result = True, None
+        self.expects_runner = True
+        self.result = None
+
+    def begin_turn(self, response: list[Any]) -> None:
+        """Take the output items of a new response of the model, and forget what concerns the previous one."""
+        self.turn += 1
+        self.response = response
+        self.outputs = {}
+        self.objections = {}
 
     def step_name(self, part: str, call: object) -> str:
         """Return ``<agent>.<part>``, the name for the next step. `part` is ``model`` or a tool's name.
@@ -196,7 +218,8 @@ class AgentScope:
             return granted
         if call.has_invalid_json:
             # There is nothing to approve, because the SDK will only report the invalid arguments to the model.
-            return CallDecision(True, call.arguments)
+            return CallDecision(allowed=True, arguments=call.arguments)
+        # Old releases only: see `AgentOptions.allowed_ids`.
         was_unasked = call.id in self.options.allowed_ids and may_restrict(policy, call.tool)
         return await self._decide(
             policy, call, self.record_of(call), execution, is_guarded=False, was_unasked=was_unasked
@@ -213,25 +236,21 @@ class AgentScope:
             else:
                 state.reject(item, rejection_message=decision.notice)
 
-    def _inner_interruptions(self) -> list[tuple[object, AgentScope, str]]:
+    def _inner_interruptions(self) -> list[_InnerInterruption]:
         """Return the calls at which agents used as tools have stopped, at any depth.
 
-        The SDK lists these calls among the outer run's interruptions, without saying where they come from. Each entry
-        has the call's `_identity`, the scope that it belongs to, and the id of this scope's tool call that leads there.
+        The SDK lists these calls among the outer run's interruptions, without saying where they come from.
         """
-        entries: list[tuple[object, AgentScope, str]] = []
+        entries: list[_InnerInterruption] = []
         for (_, outer_call_id), inner_scope in self.interrupted.items():
             assert inner_scope.result is not None
             inner_entries = inner_scope._inner_interruptions()
-            entries += [
-                (_identity(item), _pop_owner(inner_entries, item, inner_scope)[0], outer_call_id)
-                for item in inner_scope.result.interruptions
-            ]
+            for interruption in inner_scope.result.interruptions:
+                owning_scope, _ = _pop_owner(inner_entries, interruption, inner_scope)
+                entries.append(_InnerInterruption(_identity(interruption), owning_scope, outer_call_id))
         return entries
 
-    async def _decide_interruption(
-        self, item: ToolApprovalItem, waiting: list[tuple[object, AgentScope, str]]
-    ) -> CallDecision:
+    async def _decide_interruption(self, item: ToolApprovalItem, waiting: list[_InnerInterruption]) -> CallDecision:
         """Decide one interruption, and grant an allowed call in its own scope; see `_inner_interruptions`."""
         owning_scope, outer_call_id = _pop_owner(waiting, item, self)
         call, step_call_ids = _call_of(item)
@@ -245,6 +264,7 @@ class AgentScope:
             steps = [record for id in step_call_ids for record in step_records(self.step_name(call.tool, id), id)]
             return steps or host_records(call.id)
 
+        # Old releases only: 0.1 let an `Allow` from any key lift ``needs_approval``.
         was_unasked = isinstance(rule_for(policy, call.tool, call.arguments), Allow)
         decision = await self._decide(
             policy, call, owning_scope.record_of(call), execution, is_guarded=True, was_unasked=was_unasked
@@ -281,14 +301,17 @@ class AgentScope:
             host_key = f"{call.id} asked"
             if execution() and not is_host_recorded(host_key):
                 self.options.allowed_ids.add(call.id)
-                return CallDecision(True, call.arguments)
+                return CallDecision(allowed=True, arguments=call.arguments)
 
         def history(arguments: dict[str, Any]) -> CallHistory:
-            # These are the records of the approval, of the call's execution, and of the next request to the model.
-            return CallHistory(host_records(host_key), execution(), step_records(self.step_name("model", None), None))
+            return CallHistory(
+                consent=host_records(host_key),
+                execution=execution(),
+                next_turn=step_records(self.step_name("model", None), None),
+            )
 
         rule = current_rule(policy, call.tool, call.arguments, is_guarded=is_guarded)
-        verdict = CallVerdict(policy, call.tool, call.arguments, rule, call.id, history, record)
+        verdict = CallVerdict(policy, call.tool, call.arguments, rule, call=call.id, history=history, record=record)
         decision = await decide(verdict, host_key, call.schema)
         assert decision is not None  # `decide` returns None only outside a workflow.
         if decision.allowed and (is_guarded or may_restrict(policy, call.tool)):
@@ -302,7 +325,7 @@ def _identity(item: ToolApprovalItem) -> object:
 
 
 def _pop_owner(
-    waiting: list[tuple[object, AgentScope, str]], item: ToolApprovalItem, default_scope: AgentScope
+    waiting: list[_InnerInterruption], item: ToolApprovalItem, default_scope: AgentScope
 ) -> tuple[AgentScope, str | None]:
     """Remove an interruption's entry from `waiting`, and return its scope and the id of the call that leads there.
 

@@ -32,8 +32,9 @@ from osprotocol.agents._openai.proxies import Proxy, awaited
 from osprotocol.agents._openai.scope import AgentScope
 from osprotocol.context import Context, current_context, current_step
 
-_METHODS = ("get_items", "add_items", "pop_item", "clear_session")
-"""The methods of the SDK's `Session` protocol. The first reads, and the others write."""
+_WRITE_METHODS = ("add_items", "pop_item", "clear_session")
+_METHODS = ("get_items", *_WRITE_METHODS)
+"""The methods of the SDK's `Session` protocol."""
 
 _applied_keys_by_session: WeakKeyDictionary[SQLiteSession, set[str]] = WeakKeyDictionary()
 """For each in-memory session, the idempotency keys of the steps whose writes that session object contains."""
@@ -58,7 +59,7 @@ def durability_problem_of(session: Session) -> str | None:
 
 def warn_of_direct_writes(session: Session) -> None:
     """Patch a session so that it warns when workflow code writes to it directly, outside a step."""
-    for name in _METHODS[1:]:
+    for name in _WRITE_METHODS:
         text = f"session.{name}() in the workflow's own code is not durable, so each replay repeats it"
         warn_of_calls(session, name, f"{text}; call it in a step")
 

@@ -434,8 +434,8 @@ def _with_raised_errors(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
     """Return a copy of a tool that raises the errors that its step must see, to retry or to pause a limit.
 
     The SDK passes a tool's error to the tool's failure function. It gives the model the returned text, or raises the
-    error if the function returns None. The copy's failure function saves the text in ``step.reported_error`` and returns
-    None, so that the model gets the text only after the last try.
+    error if the function returns None. The copy's failure function saves the text in ``step.reported_error`` and
+    returns None, so that the model gets the text only after the last try.
     """
 
     async def note(context: RunContextWrapper[Any], error: Exception) -> Any:

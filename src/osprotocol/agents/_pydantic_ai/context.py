@@ -2,7 +2,8 @@
 
 A tool can add to ``ctx.usage``, change ``ctx.metadata`` and enqueue messages for the model. A replay skips the tool, so
 these changes are stored with the step's result or error. `_step` in `_pydantic_ai/steps.py` calls `record` inside the
-step and `restore` around it. Changes to ``ctx.deps`` are tracked separately, by `as_step`.
+step and `restore` around it. Changes to ``ctx.deps`` are tracked separately, by `as_step` in
+`agents/_hosted.py`. `metered`, in `_pydantic_ai/usage.py`, measures the usage that one step adds.
 """
 
 from __future__ import annotations
@@ -88,9 +89,8 @@ class ContextChanges:
             metadata.update(changes["metadata"])
             for key in changes["removed"]:
                 metadata.pop(key, None)
-        if (
-            self._pending_messages is not None
-        ):  # A concurrent step may have recorded the same messages, so skip duplicates.
+        if self._pending_messages is not None:
+            # A concurrent step may have recorded the same messages, so skip duplicates.
             pending_ids = {message.enqueue_id for message in self._pending_messages}
             self._pending_messages.extend(
                 message for message in changes["enqueued"] if message.enqueue_id not in pending_ids

@@ -55,7 +55,9 @@ def function_of(ctx: RunContext[Any], context: OutputContext, output: Any, suspe
         return member.__name__ if inspect.isroutine(member) else None
     # If a function's only parameter is a model, its kind is the name of that model, and does not reveal the function.
     is_ambiguous = kind is None or kind.startswith(type(output).__name__)
-    return suspects[0] if is_ambiguous and suspects else kind or "output"
+    if is_ambiguous and suspects:
+        return suspects[0]
+    return kind or "output"
 
 
 def _members(spec: Any) -> Iterator[Any]:

@@ -149,8 +149,8 @@ def _spend_uncharged(rest: RunUsage) -> None:
     """
     if rest.total_tokens > 0:
         usd = None if rest.cost is None else max(float(rest.cost), 0)
-        tokens = max(rest.input_tokens, 0), max(rest.output_tokens, 0)
-        spend(current_step(), "of a delegate", input_tokens=tokens[0], output_tokens=tokens[1], usd=usd)
+        input_tokens, output_tokens = max(rest.input_tokens, 0), max(rest.output_tokens, 0)
+        spend(current_step(), "of a delegate", input_tokens=input_tokens, output_tokens=output_tokens, usd=usd)
 
 
 require_internal(_is_metering_supported(), "pydantic-ai-slim", "a RunUsage whose changes can be observed")
