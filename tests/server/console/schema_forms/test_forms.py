@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, TypeAdapter
 
 from osprotocol._values.json import encode
+from osprotocol.documents import FILE
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Field as Shown
 from osprotocol.server.console.schema_forms.fields import Form
@@ -346,7 +347,9 @@ def test_a_json_box_takes_json_only() -> None:
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\r"), min_size=1)
 LEAVES = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | TEXT
-JSON = st.recursive(LEAVES, lambda inner: st.lists(inner) | st.dictionaries(TEXT, inner), max_leaves=8)
+# An object with the key FILE is a file, which a form keeps instead of showing it in a field.
+KEYS = TEXT.filter(lambda key: key != FILE)
+JSON = st.recursive(LEAVES, lambda inner: st.lists(inner) | st.dictionaries(KEYS, inner), max_leaves=8)
 OPTIONS = ["red", "green", "with space", "ü", 1, 2.5, True]
 
 
@@ -387,7 +390,7 @@ def _rows(drawn: tuple[tuple[dict[str, Any], Any], int]) -> tuple[dict[str, Any]
     return {"type": "array", "items": schema}, [value] * count
 
 
-NAMES = st.text(st.characters(exclude_categories=["Cs"]), max_size=6)
+NAMES = st.text(st.characters(exclude_categories=["Cs"]), max_size=6).filter(lambda name: name != FILE)
 PAIRS = st.recursive(
     _scalars() | _scalars().flatmap(_optional),
     lambda inner: (
