@@ -103,6 +103,7 @@ class BlockingCall(Generic[T]):
                 raise EngineClosedError()
             self._wait_for_outcome(begin_timeout_s)
         except BaseException:
+            # Withdraw the call. If the loop has already begun it, cancel it instead.
             if not self._take_ticket():
                 call_soon(self._loop, self._cancel)
             raise
@@ -124,13 +125,18 @@ class BlockingCall(Generic[T]):
         while not self._outcome:
             if self._jobs:
                 self._jobs.popleft()()
-            elif not self._wakeup.wait(_CHECK_EVERY_S) and not self._outcome:
-                if begin_timeout_s is not None and not debugger.is_stopped():
+                continue
+            was_woken = self._wakeup.wait(_CHECK_EVERY_S)
+            if was_woken or self._outcome:
+                continue
+            if begin_timeout_s is not None:
+                if not debugger.is_stopped():
                     waited_s += _CHECK_EVERY_S
-                if begin_timeout_s is not None and waited_s >= begin_timeout_s and self._take_ticket():
+                # The ticket is still there only if the loop has not begun the call.
+                if waited_s >= begin_timeout_s and self._take_ticket():
                     raise LoopBlockedError()
-                if self._loop.is_closed():
-                    raise EngineClosedError()
+            if self._loop.is_closed():
+                raise EngineClosedError()
 
     def _take_ticket(self) -> bool:
         """Return True to the first caller only, which thereby decides whether the call begins or is withdrawn."""
@@ -175,6 +181,7 @@ class BlockingCall(Generic[T]):
         """Call a function in the caller's thread, with the caller's context variables, and return its result."""
         future: asyncio.Future[Any] = self._loop.create_future()
 
+        # An error travels as part of the result, because a future cannot hold every exception, such as `StopIteration`.
         def settle(outcome: Any, is_error: bool) -> None:
             if not future.done():
                 future.set_result((outcome, is_error))

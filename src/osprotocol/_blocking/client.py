@@ -67,7 +67,10 @@ class BlockingClient(ClientMirror):
         """Start one run for each input and return the run ids in order. See `Client.start_many`."""
         with no_fork():
             runs = create_runs(workflow, inputs)
-        return in_caller_order(runs, [handle.id for handle in self._store(runs, is_many=True)]) if runs else []
+        if not runs:
+            return []
+        handles = self._store(runs, is_many=True)
+        return in_caller_order(runs, [handle.id for handle in handles])
 
     def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:
         """Store runs of one workflow, and return their handles. `is_many` says that they come from `start_many`."""

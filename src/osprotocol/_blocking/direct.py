@@ -62,6 +62,7 @@ class StartedRun:
         self.result: str | None = None
         self._store, self._state = store, state
         self._changed = CallerWakeup() if is_new and not store.is_local else None
+        """The event that the store sets when the run changes. None if `wait_briefly` is not to wait, or has waited."""
         if self._changed is not None:
             # The callback removes the entry when the wakeup is freed. It is a `partial` of a built-in method, because a
             # callback written in Python, like that of a weak dictionary, would drop an exception from a signal handler.
@@ -95,8 +96,9 @@ class StartedRun:
         read.
         """
         store = cast("PostgresStore", self._store)
-        deadline = monotonic_s() + min(_BRIEF_WAIT_S, _BRIEF_WAIT_S if timeout_s is None else timeout_s)
-        changed, self._changed = self._changed, None
+        wait_s = _BRIEF_WAIT_S if timeout_s is None else min(_BRIEF_WAIT_S, timeout_s)
+        deadline = monotonic_s() + wait_s
+        changed, self._changed = self._changed, None  # Take the event, so that no later call waits.
         if changed is None:
             return
         # The store's listener for notifications rests while nothing needs it, and `follow` keeps it awake.
@@ -105,12 +107,13 @@ class StartedRun:
         else:
             store.follow()
         while changed.wait(deadline - monotonic_s()):
-            # The event is None if no connection is idle or the read fails.
             event = store.with_idle_connection(partial(store.read_last_event, self._state.key, _BRIEF_WAIT_S))
-            if event is not None and event.status is RunStatus.COMPLETED and not large_value_in(event.value or ""):
+            if event is None:
+                return  # No connection is idle, or the read has failed.
+            if event.status is RunStatus.COMPLETED and not large_value_in(event.value or ""):
                 self._state = self._state.replace(status=event.status, ended_at=event.at, ready_at=None)
                 self.result = event.value
-            if event is None or event.type not in _PROGRESS_EVENTS or monotonic_s() > deadline:
+            if event.type not in _PROGRESS_EVENTS or monotonic_s() > deadline:
                 return
             store.follow()
 
@@ -124,7 +127,8 @@ class _StartOperation(Operation):
         self._store, self._workflow, self._start = store, workflow, start
 
     def run(self, transaction: Transaction) -> StartedRun:
-        return StartedRun(self._store, *accept(transaction, self._workflow, self._start, None))
+        state, is_new = accept(transaction, self._workflow, self._start, None)
+        return StartedRun(self._store, state, is_new)
 
 
 class DirectStarter:
@@ -151,9 +155,11 @@ class DirectStarter:
 
         Returns None, with nothing stored, if the start must take the ordinary path.
         """
-        engine, declared_options = self._engine, workflow.options
+        engine = self._engine
+        declared_options = workflow.options
         # Callbacks, tracing and an explicit actor are handled only on the loop.
         needs_loop = options.has_functions or declared_options.has_functions or current_tracer() or acting.get()
+        # A limit, or a transaction of the caller, may hold the start up.
         may_wait = options.limit or declared_options.limit or options.connection is not None
         if needs_loop or may_wait or len(data) > LARGE_BYTES:
             return None

@@ -31,13 +31,14 @@ def members_of(source: type) -> dict[str, Any]:
 
     The old forms of released names, which `_compat` adds to the class, are left out.
     """
-    functions = {name: member.fget if isinstance(member, property) else member for name, member in vars(source).items()}
-    return {
-        name: vars(source)[name]
-        for name, function in functions.items()
-        if inspect.isfunction(function) and not name.startswith("_") and name not in _LIFECYCLE_METHODS
-        if function.__module__ != "osprotocol._compat"
-    }
+    members = {}
+    for name, member in vars(source).items():
+        function = member.fget if isinstance(member, property) else member
+        if not inspect.isfunction(function) or name.startswith("_") or name in _LIFECYCLE_METHODS:
+            continue
+        if function.__module__ != "osprotocol._compat":
+            members[name] = member
+    return members
 
 
 class Mirror:
@@ -53,8 +54,9 @@ class Mirror:
 
     def __init_subclass__(cls, of: type | None = None) -> None:
         super().__init_subclass__()
-        for name, member in ({} if of is None else members_of(of)).items():
-            setattr(cls, name, _forwarder(name, member))
+        if of is not None:
+            for name, member in members_of(of).items():
+                setattr(cls, name, _forwarder(name, member))
 
     @property
     def _route(self) -> Route:
@@ -77,6 +79,7 @@ class Mirror:
             returned = use(source)
             if inspect.iscoroutine(returned):
                 returned = await returned
+            # A method that returns its own object, for chaining, returns this mirror.
             return self if returned is source else mirrored(returned, route)
 
         return route.call(forward, waits=waits)

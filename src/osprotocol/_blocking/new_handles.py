@@ -73,7 +73,8 @@ class NewHandleQueue:
         `BackgroundLoop.client` also calls this before every blocking call, since that call might delete the runs.
         """
         while self._handles:
-            if (handle := self._handles.popleft()()) is not None:
+            reference = self._handles.popleft()
+            if (handle := reference()) is not None:
                 # If this fails, the handle tries again when it is used, and raises the error then.
                 with suppress(OSProtocolError):
                     await handle._source(self._client)

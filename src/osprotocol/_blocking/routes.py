@@ -106,7 +106,9 @@ class BackgroundRoute(Route):
 
     def direct(self) -> DirectStarter | None:
         reject_workflow_code()
-        return None if is_uwsgi_master() or is_in_callback() else background().direct(self.target)
+        if is_uwsgi_master() or is_in_callback():
+            return None  # These cases need the precautions of `_wait_for`.
+        return background().direct(self.target)
 
     def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
         if waits and is_in_callback():
@@ -119,11 +121,9 @@ class BackgroundRoute(Route):
                 raise BlockingCallError(
                     "on the thread that commits for the blocking client", "call from another thread"
                 )
-            # The last argument decides whether a greenlet blocks its whole thread. A call that waits for a run never
-            # does.
-            return BlockingCall(
-                background_loop.loop, function, Context(), None if waits else is_in_sqlite_transaction
-            ).wait()
+            # A greenlet that waits for a run must let the others run, even inside a transaction.
+            keeps_thread = None if waits else is_in_sqlite_transaction
+            return BlockingCall(background_loop.loop, function, Context(), keeps_thread).wait()
 
 
 class ConnectedRoute(Route):
@@ -194,8 +194,8 @@ def current_route(*, is_detached: bool = False) -> Route:
 
     The first case that applies decides:
 
-    1. The call is detached or comes from a plain callback: the background client for the connected client's target,
-       unless the connected client is a test client.
+    1. The call is detached (from ``blocking(detached=True)``, which has its own connection) or comes from a plain
+       callback: the background client for the connected client's target, unless the connected client is a test client.
     2. The connected client's loop is running in this process: that client.
     3. The connected client's loop is not running here: the background client for its target.
     4. Otherwise: the background client for the default target, such as ``OSP_URL``.

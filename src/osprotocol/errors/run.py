@@ -5,7 +5,7 @@ first line of each class's docstring is the title of its HTTP error response.
 
 Take care when you reword an error that workflow code can catch, such as `StepFailedError`. The code may pass the
 message to a step, and a replay must then see the same text. `_wording` has the parts of messages that other code
-parses, and `_prices` the warnings about suggested remedies.
+parses, and `_consequences` the warnings about suggested remedies.
 """
 
 from __future__ import annotations
@@ -15,6 +15,9 @@ from typing import Any
 
 from osprotocol.errors import _consequences, _wording
 from osprotocol.errors.root import OSProtocolError
+
+_MAX_LISTED_ITEMS = 3
+"""How many failed items the message of a `PartialFailureError` lists."""
 
 
 class RunError(OSProtocolError):
@@ -290,10 +293,12 @@ class PartialFailureError(RunError):
         self.results: list[Any] = []
 
     def __str__(self) -> str:
-        listed = [f"[{failure.index}] {failure.item}: {failure.error}" for failure in self.failures[:3]]
-        more = [f"and {len(self.failures) - 3} more"] if len(self.failures) > 3 else []
+        shown, others = self.failures[:_MAX_LISTED_ITEMS], self.failures[_MAX_LISTED_ITEMS:]
+        listed = [f"[{failure.index}] {failure.item}: {failure.error}" for failure in shown]
+        if others:
+            listed.append(f"and {len(others)} more")
         run_suffix = _wording.RUN_SUFFIX.format(run_id=self.run_id)
-        return f"{len(self.failures)} of {self.total} items failed{run_suffix}: {'; '.join((*listed, *more))}"
+        return f"{len(self.failures)} of {self.total} items failed{run_suffix}: {'; '.join(listed)}"
 
 
 class InputExpiredError(RunError):

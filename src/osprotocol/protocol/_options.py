@@ -189,7 +189,9 @@ def parse_duration(
         raise InvalidOptionError(option, f"must be {kinds}, not {value!r:.60}")
     # Clamp huge numbers, which would overflow a timedelta. The bounds lie outside the valid range, so `duration_ms`
     # still rejects the result.
-    return timedelta(milliseconds=max(2 * min(least, 0) - 1, min(value * 1_000, 2 * limits.DURATION_MS)))
+    below_valid_ms = 2 * min(least, 0) - 1  # -1, unless negative durations are allowed
+    above_valid_ms = 2 * limits.DURATION_MS
+    return timedelta(milliseconds=max(below_valid_ms, min(value * 1_000, above_valid_ms)))
 
 
 def parse_duration_ms(value: float | timedelta | None, option: str, *, least: int = 0) -> int | None:

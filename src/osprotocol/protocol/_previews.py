@@ -43,7 +43,7 @@ def with_value(holder: Holder, value: Any) -> Holder:
 
 def _with_value_field(record: dict[str, Any], value: Any) -> dict[str, Any]:
     """Return a copy of the record with `value` in its value field, unless that field has been redacted as a whole."""
-    return {name: value if name in VALUE_FIELDS and current != MASK else current for name, current in record.items()}
+    return record | {name: value for name in VALUE_FIELDS if name in record and record[name] != MASK}
 
 
 def with_damage(holder: Holder, damage: CorruptDatabaseError) -> Holder:

@@ -1,8 +1,8 @@
 """`Budget`, the option that limits a run's spending, and functions that validate and format amounts.
 
-Users pass US dollars. The engine counts them as integers, in billionths of a dollar, which this module calls *parts*
-(`PARTS`). These are unrelated to the parts that a step streams. In the functions, `option` is the name under which an
-error reports the value.
+Users pass US dollars. The engine counts them as integers, in billionths of a dollar, called *units*. The names `PARTS`
+and `parts_of` refer to these units, not to the parts that a step streams. In the functions, `option` is the name under
+which an error reports the value.
 """
 
 from __future__ import annotations
@@ -66,6 +66,7 @@ class Budget(Options):
         )
 
     def __post_init__(self) -> None:
+        # Pydantic calls this after `__init__`, and also for a budget from JSON, which bypasses `__init__`.
         if self.usd is None and self.tokens is None:
             raise InvalidOptionError("Budget", "needs usd, tokens or both")
         if self.usd is not None and not parts_of(self.usd, "Budget.usd"):
@@ -88,8 +89,8 @@ def parts_of(usd: Any, option: str) -> int:
         raise InvalidOptionError(option, f"must be a number of US dollars, at least 0, not {usd!r:.60}")
     if usd > limits.SPENT_USD:
         raise InvalidOptionError(option, f"{usd} is over the limit SPENT_USD = {limits.SPENT_USD}")
-    parts: int = round(usd * PARTS)
-    return parts
+    units: int = round(usd * PARTS)
+    return units
 
 
 def count_of(tokens: Any, option: str) -> int:
@@ -115,7 +116,9 @@ def spent_text(usd: float, tokens: int, budget_usd: float | None, budget_tokens:
     """Format the amounts spent and their budgets for people: ``$5.02 of $5.00, 1,200 tokens``."""
     phrases = []
     if usd or budget_usd is not None:
-        phrases.append(dollars(usd) + ("" if budget_usd is None else f" of {dollars(budget_usd)}"))
+        of_budget = "" if budget_usd is None else f" of {dollars(budget_usd)}"
+        phrases.append(f"{dollars(usd)}{of_budget}")
     if tokens or budget_tokens is not None:
-        phrases.append(f"{tokens:,}{'' if budget_tokens is None else f' of {budget_tokens:,}'} tokens")
+        of_budget = "" if budget_tokens is None else f" of {budget_tokens:,}"
+        phrases.append(f"{tokens:,}{of_budget} tokens")
     return ", ".join(phrases)

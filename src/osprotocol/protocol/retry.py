@@ -16,9 +16,18 @@ from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, dura
 
 _MAX_DELAY_MS = 60_000
 _JITTER = 0.2
+
+
+def _sentinel_equal_to(value: object) -> Any:
+    """Return an object that equals `value`, but is identical to nothing that a user can pass."""
+    subclass = type("Default", (type(value),), {})
+    return subclass(value)
+
+
 _DEFAULTS: dict[str, Any] = {
-    name: type("Default", (type(value),), {})(value)
-    for name, value in {"backoff": "exponential", "max_delay_ms": _MAX_DELAY_MS, "jitter": _JITTER}.items()
+    "backoff": _sentinel_equal_to("exponential"),
+    "max_delay_ms": _sentinel_equal_to(_MAX_DELAY_MS),
+    "jitter": _sentinel_equal_to(_JITTER),
 }
 """Sentinels for three arguments of `Retry`, by which ``is`` distinguishes an omitted argument from a passed one.
 
@@ -68,7 +77,8 @@ class RetryLater(Exception):
             self.pause_limit = True
 
     def __str__(self) -> str:
-        return f"asked for a retry after {self.after_ms / 1_000:g} s" + ", but no retries are left" * self._is_last
+        ending = ", but no retries are left" if self._is_last else ""
+        return f"asked for a retry after {self.after_ms / 1_000:g} s{ending}"
 
 
 @dataclass(frozen=True, init=False)
@@ -140,8 +150,9 @@ class Retry(Options):
             should_retry: called with the exception. If it returns False, there is no retry. May be async. Not stored.
             on_retry: called with the exception and the number of the retry, before the delay. May be async. Not stored.
         """
-        passed: dict[str, Any] = {"backoff": backoff, "max_delay_ms": max_delay_ms, "jitter": jitter}
-        passed = {name: value for name, value in passed.items() if value is not _DEFAULTS[name]}
+        # An omitted argument is not passed on, so that its field gets the plain default instead of the sentinel.
+        arguments: dict[str, Any] = {"backoff": backoff, "max_delay_ms": max_delay_ms, "jitter": jitter}
+        passed = {name: value for name, value in arguments.items() if value is not _DEFAULTS[name]}
         if "max_delay_ms" in passed:
             passed["max_delay_ms"] = duration_ms(max_delay_ms, "Retry.max_delay_ms")
         super().__init__(
@@ -168,8 +179,9 @@ class Retry(Options):
         return cap_ms / 1_000 if cap_ms is not None and self.delay_ms * growth > cap_ms else None
 
     def __post_init__(self) -> None:
-        # The default cap must not shorten the first delay.
-        if self.max_delay_ms == _MAX_DELAY_MS < self.delay_ms:
+        # The default cap must not shorten the first delay. This compares by value, since JSON has no sentinels, so an
+        # explicit cap of exactly one minute is raised too.
+        if self.max_delay_ms == _MAX_DELAY_MS and self.delay_ms > _MAX_DELAY_MS:
             object.__setattr__(self, "max_delay_ms", self.delay_ms)
 
 

@@ -59,6 +59,7 @@ class RunStatus(StrEnum):
 
 
 def _is_uuid(value: object) -> bool:
+    """Return whether a value is a `UUID`, without importing that class."""
     uuid = sys.modules.get("uuid")  # The module is slow to import, and already loaded if a UUID exists.
     return uuid is not None and isinstance(value, uuid.UUID)
 
@@ -245,12 +246,8 @@ class RunOptions(Options, Generic[_R_contra]):
         problem = _labels_problem(self.labels)
         if problem is not None:
             raise InvalidOptionError("RunOptions.labels", problem)
-        inherited_names = self.inherited_labels
-        if inherited_names and (
-            set(inherited_names) - self.labels.keys() or len("".join(inherited_names)) > limits.INHERITED_CHARACTERS
-        ):
-            problem = f"must name labels of the run, in at most INHERITED_CHARACTERS = {limits.INHERITED_CHARACTERS}"
-            raise InvalidOptionError("RunOptions.inherited_labels", problem)
+        if self.inherited_labels:
+            _check_inherited_labels(self.inherited_labels, self.labels)
         for option, moment in (("start_at", self.start_at), ("expires", self.expires)):
             if isinstance(moment, datetime) and moment.tzinfo is None:
                 raise InvalidOptionError(option, "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
@@ -268,7 +265,9 @@ class RunOptions(Options, Generic[_R_contra]):
     @property
     def starters(self) -> tuple[str, ...]:
         """The names in `by`."""
-        return (self.by,) if isinstance(self.by, str) else self.by or ()
+        if isinstance(self.by, str):
+            return (self.by,)
+        return self.by or ()
 
     def to_wire(self) -> dict[str, Any]:
         """Return the options as JSON data. Newer ones are omitted unless set, because earlier releases reject them."""
@@ -289,6 +288,7 @@ class RunOptions(Options, Generic[_R_contra]):
     def _with_default_cleanup_timeout(self) -> RunOptions[_R_contra]:
         """Return a copy without ``cancel.hasOwnTimeout``, so that releases up to 0.5.0 can read it."""
         assert self.cancel is not None
+        # The class attribute is the sentinel that stands for the default; see `cancel.py`.
         cancel = replace(self.cancel, graceful_timeout_ms=Cancel.graceful_timeout_ms, has_own_timeout=False)
         return replace(self, cancel=cancel)
 
@@ -362,6 +362,14 @@ def _starters_problem(names: tuple[str, ...]) -> str | None:
         if not strip_invisible(name).strip() or len(name) > limits.NAME_CHARACTERS or _NOT_IN_NAMES.search(name):
             return f"name {name[:40]!r} is empty, too long or not printable"
     return None
+
+
+def _check_inherited_labels(names: tuple[str, ...], labels: Mapping[str, str]) -> None:
+    """Raise `InvalidOptionError` unless the names in `RunOptions.inherited_labels` are labels, and short enough."""
+    unknown_names = set(names) - labels.keys()
+    if unknown_names or len("".join(names)) > limits.INHERITED_CHARACTERS:
+        problem = f"must name labels of the run, in at most INHERITED_CHARACTERS = {limits.INHERITED_CHARACTERS}"
+        raise InvalidOptionError("RunOptions.inherited_labels", problem)
 
 
 def _labels_problem(labels: Mapping[str, str]) -> str | None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import accumulate, groupby, product
+from itertools import groupby, product
 from typing import get_args
 
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Histogram, generate_latest
@@ -45,10 +45,10 @@ _BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
 class _StaticCollector(Collector):
     """A fixed list of metrics in the form of a collector, which `generate_latest` requires."""
 
-    found: Iterable[Metric]
+    metrics: Iterable[Metric]
 
     def collect(self) -> Iterable[Metric]:
-        return self.found
+        return self.metrics
 
 
 class Metrics:
@@ -110,29 +110,27 @@ class Metrics:
             skipping_since: by schedule name, the time in microseconds since which all its ticks were skipped.
             durations: the number of ended runs and their total milliseconds, by workflow, status and bucket number.
         """
-        webhooks, schedules, workers, queues = health.webhooks, health.schedules, health.workers or (), health.queues
-        incidents = GaugeMetricFamily(
-            "osp_incidents", "What each incident affects, such as its runs.", labels=["kind", "subject", "severity"]
-        )
-        for incident in find_incidents(health):
-            incidents.add_metric([incident.kind, incident.subject, incident.severity], max(1, incident.count))
-        runs = GaugeMetricFamily("osp_runs", "Runs by status.", labels=["status"])
-        for status, count in statistics.runs.items():
-            runs.add_metric([status], count)
-        webhook_ages = GaugeMetricFamily(
-            "osp_webhook_oldest_wait_seconds",
-            "Age of the oldest event not sent to a webhook.",
-            labels=["webhook"],
-        )
-        for webhook in webhooks:
-            webhook_ages.add_metric([webhook.name], _age_s(webhook.oldest_at, statistics.at))
-        decision_waits = GaugeMetricFamily(
-            "osp_decision_wait_seconds",
-            "Median time until people decided, for the newest requests.",
-            labels=["workflow", "outcome"],
-        )
-        for labels, median_s in decisions.waits_s.items():
-            decision_waits.add_metric(labels, median_s)
+        now = statistics.at
+        # A paused queue without any workflow has an entry with an empty workflow name.
+        workflow_queues = [queue for queue in health.queues if queue.workflow]
+        families = [
+            _runs_gauge(statistics),
+            _webhook_ages_gauge(health, now),
+            _decision_waits_gauge(decisions),
+            _incidents_gauge(health),
+            *self._unlabeled_metrics(statistics, problems, decisions),
+            *_schedule_gauges(health.schedules, skipping_since, now),
+            *_worker_gauges(health.workers or (), now),
+            *_workflow_gauges(workflow_queues),
+            *_queue_gauges(health.queues),
+            _duration_histogram(workflow_queues, durations),
+            _limited_steps_gauge(health.queues),
+            *self._registry.collect(),
+        ]
+        return generate_latest(_StaticCollector(families))
+
+    def _unlabeled_metrics(self, statistics: Statistics, problems: int, decisions: DecisionTimes) -> list[Metric]:
+        """Return the gauges and counters that have a single value for the whole server."""
         wait_s = _age_s(statistics.oldest_request_at, statistics.at)
         # Each entry is the name, the help text and the value.
         gauges = (
@@ -152,22 +150,47 @@ class Metrics:
             ("osp_stream_events_sent", "Events and log lines queued for live streams.", self._hub.sent),
             ("osp_stream_resets", "Live streams that fell too far behind and were restarted.", self._hub.reset_count),
         )
-        families = [
+        return [
             *(GaugeMetricFamily(*gauge) for gauge in gauges),
             *(CounterMetricFamily(*counter) for counter in counters),
         ]
-        families += _schedule_gauges(schedules, skipping_since, statistics.at) + _worker_gauges(workers, statistics.at)
-        # A paused queue without any workflow has an entry with an empty workflow name.
-        workflow_queues = [queue for queue in queues if queue.workflow]
-        families += [
-            *_workflow_gauges(workflow_queues),
-            *_queue_gauges(queues),
-            _duration_histogram(workflow_queues, durations),
-        ]
-        families.append(_limited_steps_gauge(queues))
-        return generate_latest(
-            _StaticCollector([runs, webhook_ages, decision_waits, incidents, *families, *self._registry.collect()])
-        )
+
+
+def _runs_gauge(statistics: Statistics) -> GaugeMetricFamily:
+    family = GaugeMetricFamily("osp_runs", "Runs by status.", labels=["status"])
+    for status, count in statistics.runs.items():
+        family.add_metric([status], count)
+    return family
+
+
+def _webhook_ages_gauge(health: HealthSnapshot, now: datetime) -> GaugeMetricFamily:
+    family = GaugeMetricFamily(
+        "osp_webhook_oldest_wait_seconds", "Age of the oldest event not sent to a webhook.", labels=["webhook"]
+    )
+    for webhook in health.webhooks:
+        family.add_metric([webhook.name], _age_s(webhook.oldest_at, now))
+    return family
+
+
+def _decision_waits_gauge(decisions: DecisionTimes) -> GaugeMetricFamily:
+    family = GaugeMetricFamily(
+        "osp_decision_wait_seconds",
+        "Median time until people decided, for the newest requests.",
+        labels=["workflow", "outcome"],
+    )
+    for labels, median_s in decisions.waits_s.items():
+        family.add_metric(labels, median_s)
+    return family
+
+
+def _incidents_gauge(health: HealthSnapshot) -> GaugeMetricFamily:
+    """Return the gauge of the current incidents. Each has a value of at least 1, even if it affects no run."""
+    family = GaugeMetricFamily(
+        "osp_incidents", "What each incident affects, such as its runs.", labels=["kind", "subject", "severity"]
+    )
+    for incident in find_incidents(health):
+        family.add_metric([incident.kind, incident.subject, incident.severity], max(1, incident.count))
+    return family
 
 
 def _workflow_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
@@ -220,7 +243,8 @@ def _queue_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
 def _limited_steps_gauge(queues: Sequence[QueueHealth]) -> GaugeMetricFamily:
     """Return the gauge of the steps that wait for a limit, with a series for every reason of each such limit.
 
-    A limit's keys are not a label, because their number is unbounded.
+    `Reason` (see `_lifecycle/step_limits.py`) lists why a step can wait. A limit's keys are not a label, because
+    their number is unbounded.
     """
     family = GaugeMetricFamily("osp_steps_limited", "Steps that wait for a limit.", labels=["limit", "reason"])
     waiting = [steps for queue in queues for steps in queue.limited_steps]
@@ -240,16 +264,20 @@ def _duration_histogram(
     Every workflow has series that begin at 0, so that Prometheus's ``rate()`` sees its first run. The counts remain
     after the runs are deleted.
     """
-    help_text, bounds = "Time from the start of a run's first attempt to its end.", DURATION_BOUNDS_S
+    help_text = "Time from the start of a run's first attempt to its end."
     family = HistogramMetricFamily("osp_run_duration_seconds", help_text, labels=["workflow", "status"])
     workflows = {queue.workflow for queue in queues} | {workflow for workflow, _, _ in durations}
-    for labels in product(sorted(workflows), OUTCOMES):
-        # Bucket numbers begin at 1. Prometheus expects cumulative counts, which `accumulate` produces.
-        run_counts, total_ms = zip(
-            *(durations.get((*labels, index + 1), (0, 0)) for index in range(len(bounds))), strict=True
-        )
-        buckets = list(zip(map(floatToGoString, bounds), accumulate(run_counts), strict=True))
-        family.add_metric(labels, buckets, sum(total_ms) / 1_000)
+    for workflow, status in product(sorted(workflows), OUTCOMES):
+        cumulative_counts = []
+        cumulative_runs = 0  # In Prometheus, a bucket includes all buckets before it.
+        total_ms = 0
+        for bucket_number in range(1, len(DURATION_BOUNDS_S) + 1):
+            runs, milliseconds = durations.get((workflow, status, bucket_number), (0, 0))
+            cumulative_runs += runs
+            total_ms += milliseconds
+            cumulative_counts.append(cumulative_runs)
+        buckets = list(zip(map(floatToGoString, DURATION_BOUNDS_S), cumulative_counts, strict=True))
+        family.add_metric([workflow, status], buckets, total_ms / 1_000)
     return family
 
 

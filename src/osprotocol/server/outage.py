@@ -22,8 +22,12 @@ from osprotocol.server.metrics import CONTENT_TYPE, DATABASE_UP
 
 _SLOW_S = 1.0
 """How long a request may take before the database is probed, and the delay between probes."""
-_POLL_INTERVAL_S, _MAX_POLLS = 0.1, 20
-"""The database has this many short sleeps to answer. With one deadline, a busy event loop would look like an outage."""
+_POLL_INTERVAL_S = 0.1
+_MAX_POLLS = 20
+"""How often a request checks its probes, `_POLL_INTERVAL_S` apart, before it reports an outage.
+
+Counting checks is safer than one deadline, with which a busy event loop would look like an outage.
+"""
 _MACHINE_PATHS = ("/api/", "/mcp", "/a2a", "/.well-known/", "/webhooks/", "/healthz", "/readyz", "/metrics", "/static/")
 _MAY_APPLY_ADVICE = "Your change may still take effect, so check before you repeat it."
 
@@ -48,7 +52,9 @@ def outage_response(request: Request) -> Response:
     )
     advice = "This page reloads by itself." if is_read else _MAY_APPLY_ADVICE
     page = plain_error_page(request, "The database is unavailable", f"{text} {advice}")
-    page.headers.update({"Osp-Database": "unavailable"} | ({"Refresh": "5"} if is_read else {}))
+    page.headers["Osp-Database"] = "unavailable"
+    if is_read:
+        page.headers["Refresh"] = "5"
     return page
 
 
@@ -107,9 +113,10 @@ class OutageMiddleware:
         One answer is enough, because either probe may be queued behind long work. Requests share the probes in flight,
         so that none pile up during an outage.
         """
+        # A finished probe says nothing about the present, so start a new pair.
         if not self._probes or any(probe.done() for probe in self._probes):
-            self._probes = [start_task(self._probe(by_writer)) for by_writer in (False, True)]
-        probes = self._probes
+            self._probes = [start_task(self._probe(by_writer=False)), start_task(self._probe(by_writer=True))]
+        probes = self._probes  # Another request may replace the list during the sleeps.
         for _ in range(_MAX_POLLS):
             await asyncio.sleep(_POLL_INTERVAL_S)
             if any(probe.done() and probe.result() for probe in probes):

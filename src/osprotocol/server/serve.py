@@ -38,6 +38,8 @@ from osprotocol.server.start_checks import check_start
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from fastapi import FastAPI
+
     from osprotocol._services.services import Services
 
 _GRACE_S = 5
@@ -164,7 +166,8 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         InvalidOptionError: the settings are invalid or unsafe, for example because nobody could sign in; see
             `check_start`.
     """
-    services, database, database_path = books, books.database, books.database.path
+    services = books  # The parameter keeps the name with which it was released.
+    database_path = services.database.path
     for warning in await check_start(settings, services, [] if database_path is None else [database_path]):
         _log.warning("%s", warning)
     listener = listen(settings.host, settings.port)
@@ -175,20 +178,7 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
     app = create_app(client, services, settings)
     # Streams beyond the default limit get extra connections, so that they take no room from requests.
     connections = Connections(max_connections(settings.streams - ServerSettings().streams))
-    config = uvicorn.Config(
-        app,
-        http=cast("type[asyncio.Protocol]", connections.protocol),
-        backlog=connections.table.capacity // 2,  # asyncio may accept a whole backlog at once
-        lifespan="on",
-        ws="none",
-        log_config=None,
-        access_log=False,  # it would log query strings; `http/middleware.py` logs without them
-        proxy_headers=False,
-        server_header=False,
-        timeout_keep_alive=_KEEP_ALIVE_S,
-        timeout_graceful_shutdown=min(_GRACE_S, max(1, int(app.state.shared.engine.shutdown.grace_s))),
-        h11_max_incomplete_event_size=_MAX_HEADER_BYTES,
-    )
+    config = _uvicorn_config(app, connections)
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
     filtered_loggers = [logging.getLogger(name) for name in ("asyncio", "uvicorn.error")]
     for logger in filtered_loggers:
@@ -204,6 +194,7 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
             server_task.result()
         address = address_of(settings)
         await make_known(services, address)
+        database = services.database
         channels = app.state.channels
         channels.address = address
         await services.addresses.set_channels(channels.kinds)
@@ -232,6 +223,24 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
             logger.removeFilter(connections.log)
 
 
+def _uvicorn_config(app: FastAPI, connections: Connections) -> uvicorn.Config:
+    """Return the configuration with which uvicorn serves `app`, creating each connection through `connections`."""
+    return uvicorn.Config(
+        app,
+        http=cast("type[asyncio.Protocol]", connections.protocol),
+        backlog=connections.table.capacity // 2,  # asyncio may accept a whole backlog at once
+        lifespan="on",
+        ws="none",
+        log_config=None,
+        access_log=False,  # it would log query strings; `http/middleware.py` logs without them
+        proxy_headers=False,
+        server_header=False,
+        timeout_keep_alive=_KEEP_ALIVE_S,
+        timeout_graceful_shutdown=min(_GRACE_S, max(1, int(app.state.shared.engine.shutdown.grace_s))),
+        h11_max_incomplete_event_size=_MAX_HEADER_BYTES,
+    )
+
+
 async def make_known(books: Services, address: str) -> None:
     """Store the server's URL, and create the secret for callback URLs unless it exists.
 
@@ -249,4 +258,6 @@ def address_of(settings: ServerSettings) -> str:
     host = settings.host.strip("[]")
     if host in _WILDCARD_HOSTS:
         host = socket.gethostname()
-    return f"http://{f'[{host}]' if ':' in host else host}:{settings.port}"
+    if ":" in host:  # an IPv6 address
+        host = f"[{host}]"
+    return f"http://{host}:{settings.port}"

@@ -152,4 +152,6 @@ class ServerSettings:
         It separates the cookies of servers under different paths of one host. The cookies' own paths cannot do that,
         because ``__Host-`` cookies require ``Path=/``.
         """
-        return self.prefix and f"_{hashlib.sha256(self.prefix.encode()).hexdigest()[:8]}"
+        if not self.prefix:
+            return ""
+        return f"_{hashlib.sha256(self.prefix.encode()).hexdigest()[:8]}"

@@ -29,7 +29,7 @@ def _verify_standard(secret: str, headers: Mapping[str, str], body: bytes) -> tu
     delivery_id, timestamp, signatures = (
         headers.get(f"{prefix}-{name}", "") for name in ("id", "timestamp", "signature")
     )
-    _require_match((sign(secret, delivery_id, timestamp, body),), signatures.split())
+    _require_match(sign(secret, delivery_id, timestamp, body), signatures.split())
     return delivery_id or digest(body), _parse_timestamp(timestamp)
 
 
@@ -39,7 +39,7 @@ def _verify_stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tupl
     parts = [part.partition("=") for part in headers.get("stripe-signature", "").split(",")]
     timestamp = next((value for name, _, value in parts if name.strip() == "t"), "")
     expected = hmac.new(secret.encode(), f"{timestamp}.".encode() + body, hashlib.sha256).hexdigest()
-    _require_match((expected,), [value for name, _, value in parts if name.strip() == "v1"])
+    _require_match(expected, [value for name, _, value in parts if name.strip() == "v1"])
     event = decode_or(as_utf8(body).decode("utf-8", "replace"), dict, {})
     return str(event.get("id") or digest(body)), _parse_timestamp(timestamp)
 
@@ -47,7 +47,7 @@ def _verify_stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tupl
 def _verify_github(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, None]:
     """Verify a GitHub signature. It covers only the body, so the body's digest is the only id that cannot be forged."""
     expected = hmac.new(secret.encode(), body, hashlib.sha256).hexdigest()
-    _require_match((f"sha256={expected}",), [headers.get("x-hub-signature-256", "")])
+    _require_match(f"sha256={expected}", [headers.get("x-hub-signature-256", "")])
     return digest(body), None
 
 
@@ -96,14 +96,15 @@ def decode_secret(secret: str) -> bytes:
     """
     text = secret.removeprefix(SECRET_PREFIX)
     try:
-        return base64.b64decode(text + "=" * (-len(text) % 4), validate=True)
+        padding = "=" * (-len(text) % 4)  # up to the next multiple of four characters
+        return base64.b64decode(text + padding, validate=True)
     except ValueError:
         raise InvalidOptionError("secret", "must be a Standard Webhooks secret in base64: whsec_...") from None
 
 
-def _require_match(expected: tuple[str, ...], received: list[str]) -> None:
-    """Raise `InvalidSignatureError` unless a received signature equals an expected one, compared in constant time."""
-    if not any(hmac.compare_digest(signature.encode(), valid.encode()) for signature in received for valid in expected):
+def _require_match(expected: str, received: list[str]) -> None:
+    """Raise `InvalidSignatureError` unless a received signature equals the expected one, compared in constant time."""
+    if not any(hmac.compare_digest(signature.encode(), expected.encode()) for signature in received):
         raise InvalidSignatureError("it does not match the body and the secret" if any(received) else "it is missing")
 
 

@@ -56,7 +56,7 @@ async def check_start(settings: ServerSettings, services: Services, paths: Seque
     # The constructor validates the channels; the object is not needed.
     Channels(settings.channels, services)
     if not await _somebody_can_sign_in(services):
-        check_host_without_users(settings, next(iter(paths), None))
+        check_host_without_users(settings, paths[0] if paths else None)
     if not is_loopback(settings.host) and urlsplit(settings.public_url or "").scheme != "https":
         warnings.append(
             f"passwords and tokens are sent unencrypted, because {settings.host} is served over http; "
@@ -84,7 +84,8 @@ def check_host_without_users(settings: ServerSettings, path: Path | None) -> Non
     Raises:
         InvalidOptionError: the host is not loopback, and there is no single sign-on.
     """
-    if is_loopback(settings.host) or settings.provider is not None or settings.proxy is not None:
+    has_single_sign_on = settings.provider is not None or settings.proxy is not None
+    if is_loopback(settings.host) or has_single_sign_on:
         return
     db_option = "" if path is None else f" --db {system.quote(str(path))}"
     raise InvalidOptionError(
@@ -156,7 +157,8 @@ def _check_prefix(prefix: str) -> None:
     if not _PREFIX.fullmatch(prefix):
         problem = "is not valid; use names of letters, digits and - _ . ~ between single slashes, such as /tools/ops"
         raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
-    if prefix and (first := prefix.split("/")[1]) in _FIRST_SEGMENTS:
+    first, _, _ = prefix.removeprefix("/").partition("/")
+    if prefix and first in _FIRST_SEGMENTS:
         problem = f"collides with the server's own /{first}; begin it with another name, such as /ops"
         raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
 

@@ -5,7 +5,8 @@ JSON-RPC, which starts a run or answers a request of a run. A2A calls the run a 
 tasks a *context*. ``/a2a`` offers every workflow, and ``/a2a/WORKFLOW`` offers a single one.
 
 `_handle_call` validates each call and dispatches it to `_A2AMethods`. `a2a_messages.py` reads incoming messages,
-`a2a_tasks.py` renders runs as tasks, and `a2a_responses.py` sends the responses that take time.
+`a2a_tasks.py` renders runs as tasks, and `a2a_responses.py` sends the responses that take time. An `Update`
+(see `engine.py`) is the current state of a run, and its ``read()`` returns the whole snapshot.
 """
 
 from __future__ import annotations
@@ -62,13 +63,11 @@ _ERROR_CODE_BY_NAME = {
 }
 """The JSON-RPC code of each error that A2A defines, by the error's name."""
 # The standard error codes of JSON-RPC 2.0.
-_PARSE_ERROR, _INVALID_REQUEST, _METHOD_NOT_FOUND, _INVALID_PARAMS, _INTERNAL_ERROR = (
-    -32700,
-    -32600,
-    -32601,
-    -32602,
-    -32603,
-)
+_PARSE_ERROR = -32700
+_INVALID_REQUEST = -32600
+_METHOD_NOT_FOUND = -32601
+_INVALID_PARAMS = -32602
+_INTERNAL_ERROR = -32603
 _CANCEL_TIMEOUT_S = 10.0
 """How long ``CancelTask`` waits for the run to finish its cleanup before it returns the task as it is."""
 _DEFAULT_PAGE_SIZE = 50
@@ -129,7 +128,7 @@ async def get_card(state: RequestState, principal: Reader) -> Response:
 
 @router.get("/a2a/{workflow}/.well-known/agent-card.json")
 async def get_card_of_workflow(workflow: str, state: RequestState, principal: Reader) -> Response:
-    """The card of an agent that does one thing, so that a text is all that it needs."""
+    """The card of an agent with a single workflow as its skill, so that a message need not name the skill."""
     info = describe_workflow(state, workflow)
     return _card_response(agent_card([info], info.name, f"{state.address}/a2a/{workflow}"))
 
@@ -144,7 +143,7 @@ def _card_response(card: dict[str, Any]) -> Response:
 @router.post("/a2a")
 async def answer_agent(request: Request, state: RequestState, principal: Reader) -> Response:
     """Answer another agent. Each method asks for its own permission."""
-    return await _handle_call(request, state, None)
+    return await _handle_call(request, state, workflow=None)
 
 
 @router.post("/a2a/{workflow}")
@@ -161,13 +160,7 @@ async def _handle_call(request: Request, state: ScopedState, workflow: str | Non
     # This stays empty until the body is known to be valid, so that earlier errors are sent with a null id.
     call: dict[str, Any] = {}
     try:
-        try:
-            body = parse(as_utf8(await request.body()), "body", limit=BODY_BYTES)
-        except e.UsageError as error:
-            raise A2AError(_PARSE_ERROR, str(error)) from None
-        if not isinstance(body, dict) or body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):
-            raise A2AError(_INVALID_REQUEST, "the body must be a JSON-RPC 2.0 request")
-        call = body
+        call = await _read_call(request)
         if request.headers.get("a2a-version", VERSION) not in (VERSION, ""):
             raise A2AError("VERSION_NOT_SUPPORTED", f"the version must be {VERSION}")
         params = call.get("params") or {}
@@ -186,6 +179,21 @@ async def _handle_call(request: Request, state: ScopedState, workflow: str | Non
         return KeepAliveResponse(partial(_run_method, methods, call, params), state.hub.intervals)
     except _REPORTED_ERRORS as error:
         return Response(_encode_response(call, error=_to_a2a_error(error).shown()), media_type=JSON)
+
+
+async def _read_call(request: Request) -> dict[str, Any]:
+    """Return the JSON-RPC request in the body.
+
+    Raises:
+        A2AError: the body is not JSON, or not a JSON-RPC 2.0 request.
+    """
+    try:
+        body = parse(as_utf8(await request.body()), "body", limit=BODY_BYTES)
+    except e.UsageError as error:
+        raise A2AError(_PARSE_ERROR, str(error)) from None
+    if not isinstance(body, dict) or body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):
+        raise A2AError(_INVALID_REQUEST, "the body must be a JSON-RPC 2.0 request")
+    return body
 
 
 async def _run_method(methods: _A2AMethods, call: dict[str, Any], params: dict[str, Any]) -> bytes:
@@ -256,7 +264,8 @@ class _A2AMethods:
         message = check_message(params.get("message"))
         if message.get("taskId"):
             return await self._answer_task(message)
-        workflow, digest = self._workflow_for(message), _message_digest(self.gateway.person, message)
+        workflow = self._workflow_for(message)
+        digest = _message_digest(self.gateway.person, message)
         options = RunOptions(
             labels={
                 CONTEXT_LABEL: message.get("contextId") or digest[:32],
@@ -326,48 +335,57 @@ class _A2AMethods:
 
     async def _list(self, params: dict[str, Any]) -> Any:
         """Handle ``ListTasks``. A page that is filtered by state may have fewer than ``pageSize`` tasks."""
-        size, task_state, context = (
-            params.get("pageSize", _DEFAULT_PAGE_SIZE),
-            params.get("status"),
-            params.get("contextId"),
-        )
+        size = params.get("pageSize", _DEFAULT_PAGE_SIZE)
+        task_state = params.get("status")
+        context = params.get("contextId")
         if not isinstance(size, int) or not 1 <= size <= 100:
             raise A2AError(_INVALID_PARAMS, "pageSize must be from 1 to 100")
         for name in ("contextId", "pageToken", "status"):
             if not isinstance(params.get(name, ""), str):
                 raise A2AError(_INVALID_PARAMS, f"{name} must be a text")
-        statuses = [status for status, name in TASK_STATE_BY_STATUS.items() if name == task_state]
-        # An awaiting run is INPUT_REQUIRED if it has a request that an agent could answer, and WORKING otherwise. The
-        # store cannot filter on that, so both states read all awaiting runs, and the tasks are filtered below.
-        if task_state == "TASK_STATE_INPUT_REQUIRED":
-            statuses = [RunStatus.AWAITING]
-        elif task_state == "TASK_STATE_WORKING":
-            statuses.append(RunStatus.AWAITING)
-        elif task_state and not statuses:
-            raise A2AError(_INVALID_PARAMS, f"no task has the status {str(task_state)[:40]!r}")
-        run_filter = Filter(tuple(statuses), self._workflow, {CONTEXT_LABEL: context} if context else {})
+        labels = {CONTEXT_LABEL: context} if context else {}
+        run_filter = Filter(status=_statuses_for(task_state), workflow=self._workflow, labels=labels)
         engine = self.gateway.engine
         page = await engine.list_runs(run_filter, size, params.get("pageToken") or None)
         updates = [await engine.get(run.id) for run in page.items]
         with_artifacts = bool(params.get("includeArtifacts"))
         tasks = [await task_of(self.gateway, update, with_artifacts=with_artifacts) for update in updates]
-        tasks = [task for task in tasks if not task_state or task["status"]["state"] == task_state]
+        if task_state:
+            tasks = [task for task in tasks if task["status"]["state"] == task_state]
+        # A2A lists the most recently changed task first. The store orders by start, so this holds only within a page.
         tasks.sort(key=lambda task: str(task["status"]["timestamp"]), reverse=True)
         # If this is the only page, it gives the exact total. Otherwise count the runs that match the store's filter.
-        total = (
-            len(tasks) if page.next_cursor is None and not params.get("pageToken") else await self._count(run_filter)
-        )
+        is_only_page = page.next_cursor is None and not params.get("pageToken")
+        total = len(tasks) if is_only_page else await self._count(run_filter)
         return {"tasks": tasks, "nextPageToken": page.next_cursor or "", "pageSize": size, "totalSize": total}
 
     async def _count(self, run_filter: Filter) -> int:
         """Count the runs that match a filter, reading at most `_MAX_PAGES_COUNTED` pages."""
-        count, cursor = 0, None
+        count = 0
+        cursor = None
         for _ in range(_MAX_PAGES_COUNTED):
             page = await self.gateway.engine.list_runs(run_filter, limits.PAGE_SIZE, cursor)
-            count, cursor = count + len(page.items), page.next_cursor
+            count += len(page.items)
+            cursor = page.next_cursor
             if cursor is None:
                 break
         return count
+
+
+def _statuses_for(task_state: str | None) -> tuple[RunStatus, ...]:
+    """Return the statuses that a run in a task state can have; an empty tuple, which matches all, without a state.
+
+    Raises:
+        A2AError: no task has that state.
+    """
+    statuses = tuple(status for status, name in TASK_STATE_BY_STATUS.items() if name == task_state)
+    # An awaiting run is INPUT_REQUIRED if it has a request that an agent could answer, and WORKING otherwise. The store
+    # cannot filter on that, so both states read all awaiting runs, and the caller filters the tasks.
+    if task_state in ("TASK_STATE_INPUT_REQUIRED", "TASK_STATE_WORKING"):
+        return (*statuses, RunStatus.AWAITING)
+    if task_state and not statuses:
+        raise A2AError(_INVALID_PARAMS, f"no task has the status {task_state[:40]!r}")
+    return statuses
 
 
 def _message_digest(person: str, message: dict[str, Any]) -> str:

@@ -20,7 +20,8 @@ from osprotocol.protocol.request import Request
 from osprotocol.server.agents.a2a_tasks import MEDIA_TYPES
 from osprotocol.server.agents.gateway import Gateway
 
-_APPROVE_WORDS, _REJECT_WORDS = ("approve", "approved", "yes"), ("reject", "rejected", "no")
+_APPROVE_WORDS = ("approve", "approved", "yes")
+_REJECT_WORDS = ("reject", "rejected", "no")
 
 
 class UnsupportedPartError(Exception):
@@ -36,19 +37,22 @@ def check_message(message: Any) -> dict[str, Any]:
     """
     if not isinstance(message, dict):
         raise InvalidValueError("params", (("$.message", "must be a message"),))
-    problems = [
-        (f"$.message.{name}", "must be a text")
-        for name, is_required in (("messageId", True), ("role", True), ("taskId", False), ("contextId", False))
-        if not isinstance(message.get(name), str if is_required else str | None) or (is_required and not message[name])
-    ]
+    problems = []
+    for name in ("messageId", "role"):  # required
+        if not isinstance(message.get(name), str) or not message[name]:
+            problems.append((f"$.message.{name}", "must be a text"))
+    for name in ("taskId", "contextId"):  # optional
+        if not isinstance(message.get(name), str | None):
+            problems.append((f"$.message.{name}", "must be a text"))
     parts = message.get("parts")
     if not isinstance(parts, list) or not parts or not all(isinstance(part, dict) for part in parts):
         problems.append(("$.message.parts", "must be a list of parts"))
     if problems:
         raise InvalidValueError("params", tuple(problems))
     for part in message["parts"]:
-        # A part without a media type is accepted, since the default is a supported type.
-        if not {"text", "data"} & part.keys() or part.get("mediaType", MEDIA_TYPES[0]) not in MEDIA_TYPES:
+        has_content = "text" in part or "data" in part
+        has_supported_type = "mediaType" not in part or part["mediaType"] in MEDIA_TYPES
+        if not has_content or not has_supported_type:
             raise UnsupportedPartError(f"a part must be text or JSON data, not {part.get('mediaType') or 'a file'}")
     return message
 
@@ -80,6 +84,7 @@ async def answer_request(
         OSProtocolError: the answer is rejected.
     """
     value = message_value(parts)
+    # The *envelope* is a data part that names a request; empty if the message is just the answer.
     envelope = value if isinstance(value, dict) and "request" in value else {}
     # If the message names no request, every open request matches.
     matches = [candidate for candidate in requests if candidate.id == envelope.get("request", candidate.id)]
@@ -90,7 +95,8 @@ async def answer_request(
     request = matches[0]
     # Unwrap "value", unless it stands beside an approval's "decision". There it is the changed payload, and `_vote`
     # needs the whole envelope.
-    if not (request.kind == "approval" and "decision" in envelope):
+    is_vote_in_envelope = request.kind == "approval" and "decision" in envelope
+    if not is_vote_in_envelope:
         value = envelope.get("value", value)
     # A "decision" is a vote on an interrupt only beside "request". Otherwise it may be the data that the graph expects.
     decides_interrupt = is_interrupt(request) and "decision" in envelope and "value" not in envelope
@@ -110,11 +116,20 @@ async def _vote(gateway: Gateway, request: Request, value: Any, envelope: Mappin
         envelope: the data part that names the request; empty if there is none. Its ``seen`` takes precedence.
     """
     fields = value if isinstance(value, dict) else {"decision": value}
-    decision, reason = str(fields.get("decision", "")).strip().lower().rstrip(".!"), fields.get("reason")
+    decision = str(fields.get("decision", "")).strip().lower().rstrip(".!")
     if decision not in (*_APPROVE_WORDS, *_REJECT_WORDS):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "must be approve or reject"),))
-    reason, seen = (None if text is None else str(text) for text in (reason, envelope.get("seen", fields.get("seen"))))
-    await gateway.vote(request, decision in _APPROVE_WORDS, reason, seen, fields.get("value"))
+    await gateway.vote(
+        request,
+        approved=decision in _APPROVE_WORDS,
+        reason=_optional_text(fields.get("reason")),
+        seen=_optional_text(envelope.get("seen", fields.get("seen"))),
+        value=fields.get("value"),
+    )
+
+
+def _optional_text(value: Any) -> str | None:
+    return None if value is None else str(value)
 
 
 def _parse_text_answer(value: Any, schema: Mapping[str, Any]) -> Any:

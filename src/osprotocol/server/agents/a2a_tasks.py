@@ -17,8 +17,10 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.gateway import Gateway
 from osprotocol.server.agents.run_status import failure_of, message_of, result_of, state_of
 
-CONTEXT_LABEL, MESSAGE_LABEL = "a2a-context", "a2a-message"
-"""The names of the run labels that hold the ids of its conversation and of the message that started it."""
+CONTEXT_LABEL = "a2a-context"
+"""The name of the label that holds the id of a run's conversation."""
+MESSAGE_LABEL = "a2a-message"
+"""The name of the label that holds the id of the message that started a run."""
 MEDIA_TYPES = ("text/plain", "application/json")
 """The media types that the server accepts and sends."""
 TASK_STATE_BY_STATUS = {
@@ -97,15 +99,12 @@ async def status_of(gateway: Gateway, update: Update) -> dict[str, Any]:
     text = message_of(run_state)
     parts: list[dict[str, Any]] = [{"text": text}] if text else []
     if requests or "waitingOn" in run_state:
-        parts.append(
-            {
-                "data": {
-                    "requests": requests,
-                    **{name: run_state[name] for name in _STATUS_DATA_FIELDS if name in run_state},
-                }
-            }
-        )
-    return {**timestamp_field, "state": task_state, **({"message": _agent_message(update, parts)} if parts else {})}
+        wait_fields = {name: run_state[name] for name in _STATUS_DATA_FIELDS if name in run_state}
+        parts.append({"data": {"requests": requests, **wait_fields}})
+    status = {**timestamp_field, "state": task_state}
+    if parts:
+        status["message"] = _agent_message(update, parts)
+    return status
 
 
 def _agent_message(update: Update, parts: list[dict[str, Any]]) -> dict[str, Any]:

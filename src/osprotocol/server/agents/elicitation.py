@@ -129,31 +129,33 @@ def _form_field(schema: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
     `root` is the whole schema, against which references are resolved.
     """
     schema = plain_schema(schema, root)
-    labels = {name: schema[name] for name in ("title", "description") if name in schema}
+    labels = _keywords(schema, ("title", "description"))
     if schema.get("type") == "array":
         items = plain_schema(schema.get("items", {}), root)
-        count_limits = {name: schema[name] for name in ("minItems", "maxItems") if name in schema}
-        choices = {"type": "string", "enum": items.get("enum")}
-        return (
-            {**labels, **count_limits, "type": "array", "items": choices}
-            if _is_string_list(items.get("enum"))
-            else None
-        )
-    # Turn a string constant into a single choice, and drop None from the choices of an optional string.
-    if is_text(schema) and (allowed := [schema["const"]] if "const" in schema else schema.get("enum")):
-        schema = {**schema, "type": "string", "enum": [choice for choice in allowed if choice is not None]}
-    if schema.get("type") not in _KEYWORDS_BY_TYPE or ("enum" in schema and not _is_string_list(schema["enum"])):
+        if not _is_string_list(items.get("enum")):
+            return None
+        choices = {"type": "string", "enum": items["enum"]}
+        return {**labels, **_keywords(schema, ("minItems", "maxItems")), "type": "array", "items": choices}
+    if is_text(schema):
+        # Turn a string constant into a single choice, and drop None from the choices of an optional string.
+        allowed = [schema["const"]] if "const" in schema else schema.get("enum")
+        if allowed:
+            schema = {**schema, "type": "string", "enum": [choice for choice in allowed if choice is not None]}
+    if schema.get("type") not in _KEYWORDS_BY_TYPE:
         return None
-    field = {
-        **labels,
-        "type": schema["type"],
-        **{name: schema[name] for name in _KEYWORDS_BY_TYPE[schema["type"]] if name in schema},
-    }
+    if "enum" in schema and not _is_string_list(schema["enum"]):
+        return None
+    field = {**labels, "type": schema["type"], **_keywords(schema, _KEYWORDS_BY_TYPE[schema["type"]])}
     if schema.get("format") in _FORMATS:
         field["format"] = schema["format"]
     if schema.get("default") is not None:
         field["default"] = schema["default"]
     return field
+
+
+def _keywords(schema: Mapping[str, Any], names: tuple[str, ...]) -> dict[str, Any]:
+    """Return those of the named keywords that a schema has, with their values."""
+    return {name: schema[name] for name in names if name in schema}
 
 
 def _is_string_list(choices: Any) -> bool:

@@ -105,9 +105,11 @@ class BackChannelMiddleware:
         future = self._pending_answers.get((state.principal.name, question_id))
         if future is not None and not future.done():
             future.set_result(response)
-        elif len(id_fields := question_id.split(" ", 2)) == 3:
-            # The fields are a random value, the request's key and the run's id.
-            await self._take_late_answer(state, modes, id_fields[2], id_fields[1], response)
+            return
+        id_fields = question_id.split(" ", 2)
+        if len(id_fields) == 3:  # Any other id is not from `BackChannel.ask`, and is ignored.
+            _random, key, run_id = id_fields
+            await self._take_late_answer(state, modes, run_id, key, response)
 
 
 class BackChannel:
@@ -156,21 +158,20 @@ class BackChannel:
         except TooManyRequestsError:
             return _DISMISSED  # The call's result will say where to answer instead.
         question_id = f"{Ids().secret()} {key} {run_id}"
-        answer = self._pending_answers[state.principal.name, question_id] = asyncio.get_running_loop().create_future()
+        answer = asyncio.get_running_loop().create_future()
+        self._pending_answers[state.principal.name, question_id] = answer
         watchers: list[asyncio.Task[None]] = []
         try:
             wire_params = {**params, "elicitationId": key} if params["mode"] == "url" else params
             await self._send_event(id=question_id, method="elicitation/create", params=wire_params)
-            watchers += map(
-                start_task,
-                (self._keep_alive_while_open(state, subscription, is_still_open), self._wait_for_disconnect()),
-            )
+            keep_alive = start_task(self._keep_alive_while_open(state, subscription, is_still_open))
+            watchers = [keep_alive, start_task(self._wait_for_disconnect())]
             await asyncio.wait((answer, *watchers), timeout=_ANSWER_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
             if answer.done():
                 return answer.result()
             # Propagate an error of `_keep_alive_while_open`, such as a change of rights.
-            if watchers[0].done():
-                watchers[0].result()
+            if keep_alive.done():
+                keep_alive.result()
             # Withdraw the question, so that the client can close its form.
             await self._send_event(method="notifications/cancelled", params={"requestId": question_id})
             return _DISMISSED

@@ -67,7 +67,8 @@ class McpMount:
             self._manager = asyncio.get_running_loop().create_future()
             self._serve_task = start_task(self._serve(self._manager))
         # All requests share the future, so shield it from the cancellation of this request.
-        await (await asyncio.shield(self._manager)).handle_request(scope, receive, send)
+        manager = await asyncio.shield(self._manager)
+        await manager.handle_request(scope, receive, send)
 
     async def _serve(self, manager: asyncio.Future[StreamableHTTPSessionManager]) -> None:
         """Run the session manager until cancelled, and resolve `manager` with it or with the error of its start.
@@ -75,8 +76,9 @@ class McpMount:
         This needs a task of its own, because the manager's context must be entered and exited in the same task.
         """
         try:
+            server_key = await self._get_server_key()
             # In a thread, since importing takes most of a second.
-            instance = await asyncio.to_thread(_new_session_manager, [(await self._get_server_key()).decode()])
+            instance = await asyncio.to_thread(_new_session_manager, [server_key.decode()])
             async with instance.run():
                 manager.set_result(instance)
                 # Nothing sets this event, so the wait lasts until `close` cancels the task.

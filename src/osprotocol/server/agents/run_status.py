@@ -23,7 +23,8 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.agents.gateway import Gateway
 
-_TEXT, _OBJECTS = {"type": "string"}, {"type": "array", "items": {"type": "object"}}
+_TEXT = {"type": "string"}
+_OBJECTS = {"type": "array", "items": {"type": "object"}}
 STATE_SCHEMA = {
     "type": "object",
     "properties": {
@@ -95,7 +96,9 @@ async def state_of(gateway: Gateway, update: Update) -> dict[str, Any]:
     state: dict[str, Any] = {"run": run.id, "workflow": run.workflow, "status": run.status.value}
     if run.status.is_final:
         error = failure_of(run)
-        return {**state, "result": await result_of(gateway, update)} if error is None else {**state, "error": error}
+        if error is not None:
+            return {**state, "error": error}
+        return {**state, "result": await result_of(gateway, update)}
     if run.progress.message:
         state["progress"] = run.progress.message
     requests = await open_requests(gateway.engine, update)
@@ -103,8 +106,11 @@ async def state_of(gateway: Gateway, update: Update) -> dict[str, Any]:
         state["requests"] = [await _request_fields(gateway, request) for request in requests]
     # A wait for a message counts as another wait, even if it has a request id.
     other_waits = [wait for wait in run.waiting_on if wait.request_id is None or wait.kind == "message"]
-    if other_waits or run.stuck:
-        state["waitsFor"] = [*map(describe_wait, other_waits), *([run.stuck] if run.stuck else [])]
+    wait_texts = [describe_wait(wait) for wait in other_waits]
+    if run.stuck:
+        wait_texts.append(run.stuck)
+    if wait_texts:
+        state["waitsFor"] = wait_texts
     if other_waits:
         state["waitingOn"] = [
             wait.model_dump(mode="json", by_alias=True, exclude_defaults=True) for wait in other_waits
@@ -129,10 +135,12 @@ def message_of(state: Mapping[str, Any]) -> str:
     """Render what `state_of` returns for an unfinished run as text: its progress, requests and other waits."""
     requests = state.get("requests", ())
     clauses = [state["progress"]] if "progress" in state else []
-    clauses += ["is being cancelled"] if state.get("cancelling") else []
+    if state.get("cancelling"):
+        clauses.append("is being cancelled")
     clauses += [f"{request['prompt']} ({request['toAnswer']})" for request in requests]
     clauses += [f"waits for {wait}" for wait in state.get("waitsFor", ())]
-    return "\n\n".join(filter(None, ["; ".join(clauses), *map(_details_of, requests)]))
+    paragraphs = ["; ".join(clauses), *map(_details_of, requests)]
+    return "\n\n".join(paragraph for paragraph in paragraphs if paragraph)
 
 
 def _details_of(request: Mapping[str, Any]) -> str:

@@ -68,24 +68,29 @@ class ActionPreviews:
         # Enter the block only to get the `Acting` record that a real command would run with.
         with acting_as(self._principal):
             actor = acting.get()
-        now, run_ids = self._engine.clock.now(), list(commands_by_run)
+        now = self._engine.clock.now()
+        run_ids = list(commands_by_run)
+        if not run_ids:
+            return {}
 
         def read(reader: Reader) -> list[PreviewOutcome[K]]:
             def preview_run(run_id: str) -> PreviewOutcome[K]:
-                preview, commands = PreviewTransaction(reader, now, budget), commands_by_run[run_id]
-                run = (
-                    preview.use_state(loaded_state)
-                    if loaded_state is not None and loaded_state.id == run_id
-                    else preview.find(run_id)
-                )
+                preview = PreviewTransaction(reader, now, budget)
+                commands = commands_by_run[run_id]
+                run: RunState | None
+                if loaded_state is not None and loaded_state.id == run_id:
+                    run = preview.use_state(loaded_state)
+                else:
+                    run = preview.find(run_id)
                 if run is None:
-                    return PreviewOutcome(dict.fromkeys(commands, "it was deleted"), [])
+                    return PreviewOutcome(obstacles=dict.fromkeys(commands, "it was deleted"), unchecked=[])
                 return self._preview_commands(preview, run, commands, actor)
 
             # This works like a loop over the runs, but their queries share round trips to the database.
             return reader.read_all(preview_run, run_ids)
 
-        return dict(zip(run_ids, await self._engine.readers.read(read), strict=True)) if run_ids else {}
+        outcomes = await self._engine.readers.read(read)
+        return dict(zip(run_ids, outcomes, strict=True))
 
     def _preview_commands(
         self,
@@ -94,14 +99,14 @@ class ActionPreviews:
         commands: Mapping[K, ControlCommand | Fork],
         actor: Acting | None,
     ) -> PreviewOutcome[K]:
-        verdict: PreviewOutcome[K] = PreviewOutcome({}, [])
+        outcome: PreviewOutcome[K] = PreviewOutcome(obstacles={}, unchecked=[])
         for name, command in commands.items():
             try:
                 if (error := rejection_of(preview, run, command, actor)) is not None:
-                    verdict.obstacles[name] = self._rejection_reason(preview, run.id, error)
+                    outcome.obstacles[name] = self._rejection_reason(preview, run.id, error)
             except OverBudgetError:
-                verdict.unchecked.append(name)
-        return verdict
+                outcome.unchecked.append(name)
+        return outcome
 
     def _rejection_reason(self, preview: PreviewTransaction, run_id: str, error: OSProtocolError) -> str:
         """Return an error as a clause after "because", redacted, and without the ids of hidden runs."""

@@ -48,27 +48,29 @@ def allow(permission: Permission) -> Any:
 def needs_sign_in(principal: Principal, request: protocol.Request) -> bool:
     """Return whether a user who came by an answer link must sign in to answer a request.
 
-    Otherwise one person with the links of several users could answer a request that needs different people.
+    Otherwise one person with the links of several users could answer a request that needs different people: it
+    takes several votes, or excludes the run's starters (`four_eyes`) or named people (`not_by`). `eligibility.py`
+    enforces this.
     """
     votes = max(request.required_approvals, request.reject_threshold)
-    return principal.request is not None and (votes > 1 or request.four_eyes or bool(request.not_by))
+    needs_different_people = votes > 1 or request.four_eyes or bool(request.not_by)
+    came_by_link = principal.request is not None
+    return came_by_link and needs_different_people
 
 
 async def _link_principal(request: Request) -> Principal | None:
     """Return the principal of a valid answer link, or None to fall back to the usual authentication.
 
-    A signed-in browser opens a link as its own user, so the code is ignored there. It uses the code only to send a
-    form, such as one that it opened before signing in, and only if both users are the same.
+    If the browser is signed in, a code is ignored when a page is opened. It still counts when a form is sent, such as
+    one that was opened before signing in, but then the link must belong to the signed-in user.
 
     Raises:
         NotPermittedError: a script or another site sent the form, or another user has signed in since.
         TooManyRequestsError: this address sent too many invalid links, or the link is used too often.
     """
-    form = (
-        None
-        if request.method in csrf.SAFE_METHODS
-        else await request.form(max_files=0, max_fields=csrf.MAX_FORM_FIELDS)
-    )
+    form = None  # None while the page is only being opened
+    if request.method not in csrf.SAFE_METHODS:
+        form = await request.form(max_files=0, max_fields=csrf.MAX_FORM_FIELDS)
     code = (request.query_params if form is None else form).get(FIELD)
     authenticator = authenticator_of(request)
     if not isinstance(code, str) or not 0 < len(code) <= _MAX_CODE_CHARACTERS:
@@ -107,5 +109,6 @@ def _check_user_activated(request: Request, form: FormData) -> None:
         NotPermittedError: a script sent the form.
     """
     is_chromium_with_fetch_metadata = "sec-ch-ua" in request.headers and "sec-fetch-mode" in request.headers
-    if "decision" not in form or (is_chromium_with_fetch_metadata and request.headers.get("sec-fetch-user") != "?1"):
+    is_scripted_click = is_chromium_with_fetch_metadata and request.headers.get("sec-fetch-user") != "?1"  # "?1": true
+    if "decision" not in form or is_scripted_click:
         raise NotPermittedError("a script", "answer a request", "open the link again and press a button")

@@ -69,10 +69,12 @@ def check_source(method: str, origins: list[str], fetch_site: str | None, own_or
     advice = "only the server's own pages are; if their address is another one, set it with --public-url"
     if len(origins) > 1:
         raise NotPermittedError("a request with several Origin headers", "use this server", advice)
-    is_same_origin = fetch_site == "same-origin"
-    # A same-origin page that sends no referrer has the origin "null"; Sec-Fetch-Site then decides.
-    if origins and origins[0].lower() not in own_origins and not (origins[0] == "null" and is_same_origin):
-        raise NotPermittedError(f"a page of {_origin_text(origins[0])}", "use this server", advice)
+    if origins:
+        [origin] = origins
+        # A same-origin page that sends no referrer has the origin "null"; Sec-Fetch-Site then decides.
+        is_own_page_without_referrer = origin == "null" and fetch_site == "same-origin"
+        if origin.lower() not in own_origins and not is_own_page_without_referrer:
+            raise NotPermittedError(f"a page of {_origin_text(origin)}", "use this server", advice)
     # Following a link from another site is allowed, but a write is not. "none" means that the user made the request
     # directly, for example from a bookmark.
     if method not in SAFE_METHODS and fetch_site is not None and fetch_site not in ("same-origin", "none"):

@@ -106,7 +106,7 @@ class Principal:
         name = user_or_token.user if isinstance(user_or_token, TokenInfo) else user_or_token.name
         workflows = None if user_or_token.workflows is None else frozenset(user_or_token.workflows)
         roles = frozenset(map(Role, user_or_token.roles))
-        return cls(name, roles, via, workflows, session, not settings.allow_self_approval, request)
+        return cls(name, roles, via, workflows, session, strict=not settings.allow_self_approval, request=request)
 
     def may(self, permission: Permission) -> bool:
         """Return whether a role grants a permission and no workflow restriction removes it."""

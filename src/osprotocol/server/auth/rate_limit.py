@@ -26,8 +26,10 @@ from osprotocol.server.auth.csrf import SAFE_METHODS
 BUCKETS = 20_000
 """The maximum number of buckets per limit. The least recently used one is evicted first."""
 
-STARTS_PER_S, STARTS_BURST = 100.0, 500.0
+STARTS_PER_S = 100.0
+STARTS_BURST = 500.0
 _LIMITS = {
+    # Each entry is (tokens per second, burst size).
     # By user or API token.
     "requests": (200.0, 1_000.0),
     "changes": (100.0, 500.0),
@@ -79,11 +81,15 @@ class TokenBuckets:
     def used(self, key: Hashable) -> float:
         """Return how many tokens a bucket is short of being full."""
         spent, counted_at = self._spent_by_key.get(key, (0.0, 0.0))
-        return max(0.0, spent - (self._now() - counted_at) * self.per_s) if spent else 0.0
+        if not spent:
+            return 0.0
+        refilled = (self._now() - counted_at) * self.per_s
+        return max(0.0, spent - refilled)
 
     def wait_s(self, key: Hashable, burst: float | None = None) -> int:
         """Return the whole seconds until a token is available, or 0 if there is one. `burst` overrides the size."""
-        missing = self.used(key) + 1 - (self.burst if burst is None else burst)
+        size = self.burst if burst is None else burst
+        missing = self.used(key) + 1 - size  # how many tokens must refill before one more can be taken
         # The tolerance absorbs floating-point error.
         return max(1, math.ceil(missing / self.per_s)) if missing > 1e-9 else 0
 
@@ -136,8 +142,13 @@ class RateLimiter:
         Raises:
             TooManyRequestsError: the limit is exceeded.
         """
-        is_start = method == "POST" and path == "/api/v1/runs"
-        self.spend("requests" if method in SAFE_METHODS else "starts" if is_start else "changes", caller_key)
+        if method in SAFE_METHODS:
+            limit_name = "requests"
+        elif method == "POST" and path == "/api/v1/runs":
+            limit_name = "starts"
+        else:
+            limit_name = "changes"
+        self.spend(limit_name, caller_key)
 
     def begin_sign_in(self, address: str, name: str) -> None:
         """Count a sign-in as failed before its password is verified, so that concurrent tries count too.
@@ -147,13 +158,13 @@ class RateLimiter:
         Raises:
             TooManyRequestsError: too many sign-ins failed from this address, for this user or for all users together.
         """
-        addresses, pairs, persons = (
-            self._buckets_by_limit[limit_name] for limit_name in ("failed sign-ins", "pairs", "persons")
-        )
-        # The name is untrusted, so bound its length. `identity` gives all spellings of a name the same bucket.
-        person = identity(name[:200])
+        addresses = self._buckets_by_limit["failed sign-ins"]
+        pairs = self._buckets_by_limit["pairs"]
+        persons = self._buckets_by_limit["persons"]
+        person = _person_key(name)
         addresses.check(address, "failed sign-ins")
-        wait_s = pairs.wait_s((address, person), _PAIR_BURST_UNDER_ATTACK if persons.wait_s(person) else None)
+        is_under_attack = persons.wait_s(person) > 0
+        wait_s = pairs.wait_s((address, person), burst=_PAIR_BURST_UNDER_ATTACK if is_under_attack else None)
         if wait_s:
             raise TooManyRequestsError("failed sign-ins", wait_s)
         addresses.take(address)
@@ -162,16 +173,21 @@ class RateLimiter:
 
     def record_sign_in(self, address: str, name: str) -> None:
         """Reset the counts of the address, and of the user at that address, after a successful sign-in."""
-        self._buckets_by_limit["pairs"].reset((address, identity(name[:200])))
+        self._buckets_by_limit["pairs"].reset((address, _person_key(name)))
         self._buckets_by_limit["failed sign-ins"].reset(address)
 
     def may_audit_failure(self) -> bool:
         """Return whether another failed sign-in may be written to the audit log, and count it if so."""
         with suppress(TooManyRequestsError):
             # The key None makes this a single bucket for the whole server.
-            self.spend("notes", None)
+            self.spend("notes", key=None)
             return True
         return False
+
+
+def _person_key(name: str) -> str:
+    """Return the key of a user's buckets, the same for all spellings. The name is untrusted, so it is shortened."""
+    return identity(name[:200])
 
 
 def address_of(scope: Mapping[str, Any], behind_proxy: bool, *, is_proxy: bool = False) -> str:
@@ -186,10 +202,11 @@ def address_of(scope: Mapping[str, Any], behind_proxy: bool, *, is_proxy: bool =
         is_proxy: whether the peer is known to be a proxy, on whichever host.
     """
     peer = str((scope.get("client") or ("unknown",))[0])
-    if is_proxy or (behind_proxy and (peer == "unknown" or is_loopback(peer))):
+    if is_proxy or (behind_proxy and _is_same_host(peer)):
         forwarded = Headers(raw=scope.get("headers", [])).getlist("x-forwarded-for")
         with suppress(ValueError):
-            peer = str(ipaddress.ip_address(",".join(forwarded).rpartition(",")[2].strip()))
+            last_entry = ",".join(forwarded).split(",")[-1]
+            peer = str(ipaddress.ip_address(last_entry.strip()))
     try:
         address = ipaddress.ip_address(peer)
     except ValueError:
@@ -199,3 +216,8 @@ def address_of(scope: Mapping[str, Any], behind_proxy: bool, *, is_proxy: bool =
             return str(address.ipv4_mapped)
         return str(ipaddress.ip_network((address, 64), strict=False))
     return str(address)
+
+
+def _is_same_host(peer: str) -> bool:
+    """Return whether a peer is on this host. A peer without an address, as on a Unix socket, counts."""
+    return peer == "unknown" or is_loopback(peer)

@@ -56,11 +56,13 @@ class WorkflowScope:
     """
 
     def __init__(self, engine: Engine, principal: Principal) -> None:
-        self._engine, self._principal = engine, principal
+        self._engine = engine
+        self._principal = principal
         self._is_limited = principal.workflows is not None
-        # The last run id that `_is_hidden` looked up, and the answer. The runs of a list often have the same parent, or
-        # wait for the same run.
-        self._last_checked = "", False
+        # `_is_hidden` caches its last answer, since the runs of a list often have the same parent, or wait for the same
+        # run.
+        self._last_run_id = ""
+        self._is_last_run_hidden = False
 
     async def run(self, run: RunSnapshot) -> RunSnapshot:
         """Return a run without its references to runs of hidden workflows."""
@@ -104,7 +106,8 @@ class WorkflowScope:
         """Return a step record without the name, result and error of a hidden run that it started."""
         if self._starts_hidden_run(step.name):
             return step.model_copy(update={"name": START_STEP + OTHER_WORKFLOW, "result": None, "error": None})
-        if step.kind != "child" or self._principal.sees(step.name):
+        is_hidden_child = step.kind == "child" and not self._principal.sees(step.name)
+        if not is_hidden_child:
             error = self.without_child_errors(step.error)
             return step if error is step.error else step.model_copy(update={"error": error})
         error = None if step.error is None else ErrorInfo.model_validate(_HIDDEN_CHILD_ERROR)
@@ -143,30 +146,37 @@ class WorkflowScope:
     ) -> tuple[str | None, dict[str, Any]]:
         """Return an event's name and data without references to hidden runs; the same objects if there are none."""
         if event_type in _THREAD_EVENT_TYPES:
-            return name, {}
+            return name, {}  # It is not known which run the data names, so drop all of it.
         if event_type in _STEP_EVENT_TYPES:
             return (START_STEP + OTHER_WORKFLOW, {}) if self._starts_hidden_run(name) else (name, data)
         if event_type in _CHILD_EVENT_TYPES and not self._principal.sees(name or ""):
-            status_fields = {key: data[key] for key in ("status", "startedAt") if key in data}
-            return OTHER_WORKFLOW, status_fields | ({"error": _HIDDEN_CHILD_ERROR} if data.get("error") else {})
+            visible_data: dict[str, Any] = {key: data[key] for key in ("status", "startedAt") if key in data}
+            if data.get("error"):
+                visible_data["error"] = _HIDDEN_CHILD_ERROR
+            return OTHER_WORKFLOW, visible_data
         # The remaining event types do not name the other run's workflow, so look it up by the run's id.
         if event_type not in _CHILD_EVENT_TYPES and "runId" in data and await self._is_hidden(data["runId"]):
             data = {key: value for key, value in data.items() if key != "runId"}
         return name, self._scrub(data)
 
     async def _is_hidden(self, run_id: str) -> bool:
-        try:
-            if self._last_checked[0] != run_id:
-                self._last_checked = run_id, not self._principal.sees((await self._engine.get(run_id)).read().workflow)
-        except RunNotFoundError:
-            return False  # the id of a deleted run reveals nothing
-        return self._last_checked[1]
+        """Return whether the run with this id belongs to a hidden workflow."""
+        if run_id != self._last_run_id:
+            try:
+                workflow = (await self._engine.get(run_id)).read().workflow
+            except RunNotFoundError:
+                return False  # the id of a deleted run reveals nothing
+            self._last_run_id = run_id
+            self._is_last_run_hidden = not self._principal.sees(workflow)
+        return self._is_last_run_hidden
 
 
 def _visible_waits(waits: Sequence[Waiting], hidden_ids: set[str]) -> tuple[Waiting, ...]:
     """Drop the waits of hidden children. A wait for a slot (kind "place") stays, without a hidden holder's id."""
-    return tuple(
-        wait.model_copy(update={"run_id": None}) if wait.run_id in hidden_ids else wait
-        for wait in waits
-        if wait.run_id not in hidden_ids or wait.kind == "place"
-    )
+    visible = []
+    for wait in waits:
+        if wait.run_id not in hidden_ids:
+            visible.append(wait)
+        elif wait.kind == "place":
+            visible.append(wait.model_copy(update={"run_id": None}))
+    return tuple(visible)

@@ -10,6 +10,10 @@ rules itself:
 
 Not every method checks that its run is visible. Call `get` before `recent_logs`, `logs`, `steps`, `events`,
 `read_events`, `read_heads`, `parts`, `part_batches`, or a forwarded method that takes a run id.
+
+A new method must do three things, in this order: find its run with `get` or `_find_visible`, pass what it has read
+through `_scope`, and redact that with ``fully=self._is_viewer``. An `Update` is the state of a run after a read or a
+change (see `engine.py`), and `readers.read` calls a function with a `Reader` of the database.
 """
 
 from __future__ import annotations
@@ -102,6 +106,8 @@ class ScopedEngine:
         self._principal = principal
         self._is_viewer = sees_redacted(principal)
         """Whether the principal is only a viewer, and so gets full redaction."""
+        self._is_limited = principal.workflows is not None
+        """Whether the principal sees only certain workflows."""
         self._scope = WorkflowScope(engine, principal)
 
     def __getattr__(self, name: str) -> Any:
@@ -117,11 +123,9 @@ class ScopedEngine:
 
         async def call_and_redact(*arguments: Any, **keywords: Any) -> Any:
             result = await attribute(*arguments, **keywords)
-            return (
-                await self._visible_update(result)
-                if isinstance(result, Update)
-                else redact_any(result, fully=self._is_viewer)
-            )
+            if isinstance(result, Update):
+                return await self._visible_update(result)
+            return redact_any(result, fully=self._is_viewer)
 
         return call_and_redact
 
@@ -138,7 +142,7 @@ class ScopedEngine:
         # block the event loop.
         if isinstance(update, StoredUpdate) and not self._engine.store.is_local:
             await update.preload(self._engine.readers)
-        if self._principal.workflows is None:
+        if not self._is_limited:
             visible: Update = redact_any(update, fully=self._is_viewer)
             return visible
         run = update.read()
@@ -160,7 +164,7 @@ class ScopedEngine:
         try:
             update = await self._engine.get(run_id)
         except AmbiguousRunIdError:
-            if self._principal.workflows is not None:
+            if self._is_limited:
                 raise RunNotFoundError(run_id) from None  # the error would name hidden runs
             raise
         visible = await self._visible_update(update, run_id)
@@ -180,7 +184,7 @@ class ScopedEngine:
         try:
             request = await self._engine.find_request(request_id)
         except AmbiguousRunIdError:
-            if self._principal.workflows is None:
+            if not self._is_limited:
                 raise
         else:
             if self._principal.sees(request.workflow):
@@ -192,7 +196,8 @@ class ScopedEngine:
 
     async def state(self, run_id: str) -> bytes:
         """Return the JSON of the state that a visible run has published, redacted."""
-        run_id = check_run_reference(run_id) if self._principal.workflows is None else (await self.get(run_id)).run_id
+        # `get` raises for a hidden run. Without a limit no run is hidden, which saves that read.
+        run_id = (await self.get(run_id)).run_id if self._is_limited else check_run_reference(run_id)
         data = await self._engine.state(run_id)
         return redact_json(data, fully=self._is_viewer)
 
@@ -249,7 +254,7 @@ class ScopedEngine:
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         """Return a batch of event heads (events without their possibly large values), scoped and redacted."""
         heads = await self._engine.read_heads(run_id, after, limit)
-        if self._principal.workflows is not None:
+        if self._is_limited:
             heads = [await self._scope.head(head) for head in heads]
         # There may be thousands of heads, so redact each distinct name only once, and skip data that holds only a start
         # time.
@@ -259,7 +264,8 @@ class ScopedEngine:
         visible = []
         for head in heads:
             name = redacted_by_name.get(head.name or "")
-            data = redact(head.data, fully=self._is_viewer) if head.data.keys() - {"startedAt"} else head.data
+            may_have_secrets = bool(head.data.keys() - {"startedAt"})
+            data = redact(head.data, fully=self._is_viewer) if may_have_secrets else head.data
             is_same = name is head.name and data is head.data
             visible.append(head if is_same else head._replace(name=name, data=data))
         return visible
@@ -285,10 +291,8 @@ class ScopedEngine:
                     if part.ended:
                         redactor_by_position.pop(part.key, None)
                     elif isinstance(part.data, str):
-                        text = redactor_by_position.setdefault(part.key, StreamRedactor(fully=self._is_viewer)).add(
-                            part.data
-                        )
-                        visible[index] = visible[index].model_copy(update={"data": text})
+                        redactor = redactor_by_position.setdefault(part.key, StreamRedactor(fully=self._is_viewer))
+                        visible[index] = visible[index].model_copy(update={"data": redactor.add(part.data)})
                 if visible:
                     yield visible
 
@@ -331,7 +335,7 @@ class ScopedEngine:
             ValueNotFoundError: the value is only the result of a hidden child, or it has a token and is not JSON.
         """
         update = await self.get(run_id)
-        if self._principal.workflows is not None and await self._is_of_hidden_child(update.run_id, digest):
+        if self._is_limited and await self._is_of_hidden_child(update.run_id, digest):
             raise ValueNotFoundError(run_id, digest)
         large_result = None if update.result is None else large_value_in(update.result)
         is_result = large_result is not None and large_result.digest == digest
@@ -415,9 +419,11 @@ class ScopedEngine:
             state_by_id = {
                 run_id: state for run_id, state in state_or_error_by_id.items() if isinstance(state, RunState)
             }
-            return dict(
-                reader.read_all(lambda run_id: (run_id, read_snapshot(reader, state_by_id[run_id])), list(state_by_id))
+            # `read_all` works like a loop, but its queries share round trips to the database.
+            pairs = reader.read_all(
+                lambda run_id: (run_id, read_snapshot(reader, state_by_id[run_id])), list(state_by_id)
             )
+            return dict(pairs)
 
         run_by_id = await self._engine.readers.read(read)
         return {
@@ -452,7 +458,7 @@ class ScopedEngine:
             if self._principal.sees(state.workflow):
                 return state
         except AmbiguousRunIdError:  # The error lists the matching runs, which may be hidden.
-            if self._principal.workflows is None:
+            if not self._is_limited:
                 raise
         raise RunNotFoundError(run_id)
 
@@ -472,31 +478,31 @@ class ScopedEngine:
         A limited principal gets only the workers that serve its workflows. Their lists of workflows and queues, and
         their counts of runs, leave out what is hidden.
         """
-        workers, sees = await self._engine.workers(), self._principal.sees
-        if self._principal.workflows is None:
+        workers = await self._engine.workers()
+        if not self._is_limited:
             return workers
+        sees = self._principal.sees
         run_count_by_worker = await self._engine.readers.read(lambda reader: count_owned(reader, sees))
-        field_names, visible_queues = ("workflows", "child_workflows"), {info.queue for info in self.workflows()}
-        limited_workers = (
-            worker.model_copy(update={field: tuple(filter(sees, getattr(worker, field))) for field in field_names})
-            for worker in workers
-        )
-        return [
-            worker.model_copy(
-                update={
+        visible_queues = {info.queue for info in self.workflows()}
+        visible_workers = []
+        for worker in workers:
+            workflows = tuple(filter(sees, worker.workflows))
+            child_workflows = tuple(filter(sees, worker.child_workflows))
+            if workflows or child_workflows:
+                visible_fields = {
+                    "workflows": workflows,
+                    "child_workflows": child_workflows,
                     "runs": run_count_by_worker[worker.id],
-                    "queues": tuple(filter(visible_queues.__contains__, worker.queues)),
+                    "queues": tuple(queue for queue in worker.queues if queue in visible_queues),
                 }
-            )
-            for worker in limited_workers
-            if worker.workflows or worker.child_workflows
-        ]
+                visible_workers.append(worker.model_copy(update=visible_fields))
+        return visible_workers
 
     async def workers_with_details(self) -> list[tuple[WorkerInfo, WorkerDetails]]:
         """Return `workers`, each with its details. A limited principal gets only those of its workflows."""
         workers = await self.workers()
         details_by_worker = await self._engine.readers.read(read_worker_details)
-        if self._principal.workflows is not None:
+        if self._is_limited:
             details_by_worker = {
                 worker_id: details.limited_to(self._principal.sees) for worker_id, details in details_by_worker.items()
             }
@@ -515,7 +521,8 @@ class ScopedEngine:
 
     async def schedules_with_details(self) -> list[tuple[ScheduleInfo, ScheduleDetails]]:
         """Return `schedules`, each with its details. A last run of a hidden workflow is left out."""
-        schedules, now = await self.schedules(), self._engine.clock.now()
+        schedules = await self.schedules()
+        now = self._engine.clock.now()
         details_by_name = await self._engine.readers.read(lambda reader: read_schedule_details(reader, now))
 
         async def to_visible(details: ScheduleDetails) -> ScheduleDetails:
@@ -542,6 +549,7 @@ class ScopedEngine:
 
         `workflow` narrows the report to one workflow; None means all visible workflows.
         """
+        # A hidden `workflow` leaves an empty list, which selects nothing.
         workflows = self._principal.workflows if workflow is None else list(filter(self._principal.sees, [workflow]))
         health = await take_health_snapshot(self._engine.database, workflows=workflows)
         queues = self._visible_queues(health.queues)
@@ -553,7 +561,7 @@ class ScopedEngine:
 
     async def statistics(self) -> Statistics:
         """Return the statistics of the visible workflows."""
-        if self._principal.workflows is None:
+        if not self._is_limited:
             return await self._engine.statistics()
         now = self._engine.clock.now()
         return await self._engine.readers.read(lambda reader: read_statistics(reader, now, self._principal.workflows))
@@ -568,15 +576,17 @@ class ScopedEngine:
 
     async def histograms(self, filters: Sequence[Filter], columns: int) -> list[Histogram]:
         """Return a histogram for each filter. SQLite reads them in parallel, and PostgreSQL in one round trip."""
-        engine, scoped_filters = self._engine, list(map(self._statistics_filter, filters))
+        engine = self._engine
+        scoped_filters = list(map(self._statistics_filter, filters))
         if engine.store.is_local:
             return await asyncio.gather(*(engine.histogram(scoped, columns) for scoped in scoped_filters))
-        shared_arguments = columns, engine.store.dialect, engine.clock.now()
-        return await engine.readers.read(
-            lambda reader: reader.read_all(
-                lambda scoped: read_histogram(reader, scoped, *shared_arguments), scoped_filters
-            )
-        )
+        dialect = engine.store.dialect
+        now = engine.clock.now()
+
+        def read(reader: Reader) -> list[Histogram]:
+            return reader.read_all(lambda scoped: read_histogram(reader, scoped, columns, dialect, now), scoped_filters)
+
+        return await engine.readers.read(read)
 
     def _statistics_filter(self, filter: Filter) -> Filter:
         """Validate a filter for statistics, and limit it to the visible workflows.
@@ -586,7 +596,7 @@ class ScopedEngine:
             InvalidOptionError: one of its labels is a secret.
         """
         if filter.workflow is not None and not self._principal.sees(filter.workflow):
-            self._principal.check_unlimited("count the runs of this workflow")
+            self._principal.check_unlimited("count the runs of this workflow")  # always raises here
         # `redact` returns the same object if it masks nothing. A count by a secret label could confirm a guess of the
         # secret.
         if filter.labels and redact(filter.labels, fully=self._is_viewer) is not filter.labels:
@@ -623,18 +633,16 @@ class ScopedEngine:
 
         If the filter asks for the principal's own requests, those that its roles may not answer are left out.
         """
-        requested_workflows = filter.workflows
-        workflows = (
-            self._principal.workflows
-            if requested_workflows is None
-            else frozenset(name for name in requested_workflows if self._principal.sees(name))
-        )
+        workflows = self._principal.workflows
+        if filter.workflows is not None:
+            workflows = frozenset(name for name in filter.workflows if self._principal.sees(name))
         scoped = replace(filter, strict=self._principal.strict, workflows=workflows)
         is_own_inbox = filter.person is not None and identity(filter.person) == identity(self._principal.name)
 
         async def to_visible(request: Request) -> Request | None:
-            is_listed = not is_own_inbox or self._principal.may(permission_to_answer(request.kind))
-            return redact_request(request, fully=self._is_viewer) if is_listed else None
+            if is_own_inbox and not self._principal.may(permission_to_answer(request.kind)):
+                return None
+            return redact_request(request, fully=self._is_viewer)
 
         return await _next_visible_page(
             cursor, lambda page_cursor: self._engine.requests(scoped, limit, page_cursor), to_visible

@@ -29,6 +29,7 @@ IDLE = timedelta(hours=12)
 """How long a session may go unused."""
 SIGN_IN_LINK_LIFETIME = timedelta(minutes=30)
 """How long a sign-in link is valid."""
+_MAX_SECRET_CHARACTERS = 200
 
 
 class Sessions:
@@ -47,7 +48,9 @@ class Sessions:
         self._services = services
         self._clock = clock
         self._on_close = on_close
-        self._port, self._public_port, self._suffix = settings.port, settings.public_port, settings.cookie_suffix
+        self._port = settings.port
+        self._public_port = settings.public_port
+        self._suffix = settings.cookie_suffix
         self._is_https = (settings.public_url or "").lower().startswith("https:")
         self._cookie_attributes: dict[str, Any] = {
             "path": "/",
@@ -65,20 +68,26 @@ class Sessions:
             return f"__Host-osp_session{self._suffix}"
         # ASGI gives the listening address as (host, port), or None.
         server = connection.scope.get("server")
-        return f"osp_session_{self._public_port or (server[1] if server else None) or self._port}{self._suffix}"
+        listening_port = server[1] if server else None
+        port = self._public_port or listening_port or self._port
+        return f"osp_session_{port}{self._suffix}"
 
     async def find(self, connection: HTTPConnection) -> BrowserSession | None:
         """Return the session of a request's cookie and record its use; None if there is no valid one."""
         # The store checks the absolute lifetime, and this method checks the idle time.
         secret = connection.cookies.get(self.cookie_name(connection))
-        session = await self._services.sessions.find(secret) if secret and len(secret) <= 200 else None
+        if not secret or len(secret) > _MAX_SECRET_CHARACTERS:
+            return None
+        session = await self._services.sessions.find(secret)
         if session is None:
             return None
         is_idle = to_datetime(self._clock.now()) - session.seen_at >= IDLE
         # Ignore a failed write, so that users can still read while the store rejects writes.
         with suppress(StoreError):
-            sessions = self._services.sessions
-            await (sessions.close(session.hash) if is_idle else sessions.touch(session.hash, session.seen_at))
+            if is_idle:
+                await self._services.sessions.close(session.hash)
+            else:
+                await self._services.sessions.touch(session.hash, session.seen_at)
         return None if is_idle else session
 
     async def open(self, connection: HTTPConnection, response: Response, name: str) -> None:

@@ -173,8 +173,9 @@ class Connections:
 
     def admit(self, new: Connection) -> None:
         """Admit a new connection, evicting a waiting one if the server is full. If none waits, abort the new one."""
-        # False means to ignore X-Forwarded-For and use the peer's address, since no header has arrived yet.
-        evicted = self.table.admit(new, address_of({"client": new.client}, False), self.now())
+        # Use the peer's address even behind a proxy, since no X-Forwarded-For header has arrived yet.
+        address = address_of({"client": new.client}, behind_proxy=False)
+        evicted = self.table.admit(new, address, self.now())
         if evicted is not None:
             self._abort(evicted)
             self.log.count(

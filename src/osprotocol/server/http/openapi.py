@@ -72,7 +72,7 @@ def responses_of(
     for success_status in success_statuses:
         responses[success_status] = {} if model is None else {"model": model}
         if kind is not None:
-            # A route that also returns JSON keeps the plain text schema with which it was released.
+            # Only a pure event stream gets the schema of an event. Anything else is described as text, as released.
             is_only_stream = model is None and kind == "text/event-stream"
             responses[success_status]["content"] = {kind: {"schema": _SSE_EVENT if is_only_stream else _TEXT}}
     for error in sorted(set(errors), key=lambda error_type: error_type.code):
@@ -138,21 +138,22 @@ def openapi_document(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, An
     models: set[type[BaseModel]] = {Problem, Part, StreamItem}  # live streams send the last two
     for operation_by_method in document["paths"].values():
         for method, operation in operation_by_method.items():
-            # `api_router` makes a route's name its operation id.
+            # `api_router` in `routes/__init__.py` makes a route's name its operation id.
             route = route_by_name[operation["operationId"]]
             _complete_operation(operation, route, method, models)
     schemas = document.setdefault("components", {}).setdefault("schemas", {})
     # Drop FastAPI's own error models, because the server sends a `Problem` instead.
     for unused in ("HTTPValidationError", "ValidationError"):
         schemas.pop(unused, None)
-    # The public model `Request` has no "notes" field, but the JSON of an interrupt and of a single gate's response
-    # does.
+    # The field "notes" carries type metadata (see `_values/notes_field.py`). The model `Request` lacks it, but routes
+    # add it to the JSON of a LangGraph interrupt, and of a gate: a request that was added to a run from outside.
     schemas["Request"]["properties"][NOTES] = schemas["RunDetail"]["properties"][NOTES]
     _, generated = models_json_schema(
         [(model, "validation") for model in sorted(models, key=lambda model: model.__name__)],
         ref_template="#/components/schemas/{model}",
         schema_generator=_SchemaGenerator,
     )
+    # A model that is also a response keeps the schema that FastAPI has generated for it.
     document["components"]["schemas"] = {**generated["$defs"], **schemas}
     document["components"]["securitySchemes"] = {
         "token": {"type": "http", "scheme": "bearer", "description": "A token from ``osp token create``."}

@@ -40,17 +40,26 @@ def read_body(body: bytes, content_type: str) -> Any:
     # The email package parses the header's parameters, such as the charset and the boundary.
     header = Message()
     header["Content-Type"] = content_type
-    media_type, charset = header.get_content_type(), header.get_content_charset()
-    if media_type == _MULTIPART and b"--" + (header.get_boundary() or "").encode() in body and header.get_boundary():
+    media_type = header.get_content_type()
+    charset = header.get_content_charset()
+    if media_type == _MULTIPART and _has_boundary(body, header.get_boundary()):
         return _form_value(_multipart_fields(body, content_type))
     body = body.removeprefix(BOM_UTF8)
     try:
         return parse(_json_text(body, charset), "body")
     except InvalidValueError:
         # curl labels every body as a form by default, so broken JSON must not become the name of a field.
-        if media_type != _FORM or b"=" not in body or body.lstrip().startswith((b"{", b"[", b'"')):
+        is_form = media_type == _FORM and b"=" in body and not body.lstrip().startswith((b"{", b"[", b'"'))
+        if not is_form:
             raise
     return _form_value(_urlencoded_fields(body, charset))
+
+
+def _has_boundary(body: bytes, boundary: str | None) -> bool:
+    """Return whether a body contains the line that its header announces as the separator of a multipart form."""
+    if not boundary:
+        return False
+    return b"--" + boundary.encode() in body
 
 
 def _json_text(body: bytes, charset: str | None) -> str:
@@ -110,16 +119,15 @@ def _multipart_fields(body: bytes, content_type: str) -> Iterable[tuple[str, Any
     if message.defects:
         raise InvalidValueError("body", (("$", f"is not a complete {_MULTIPART} form"),))
     for part in message.iter_parts():
-        name, content = part.get_param("name", header="content-disposition"), part.get_payload(decode=True)
+        name = part.get_param("name", header="content-disposition")
+        content = part.get_payload(decode=True)
         if not isinstance(name, str) or not isinstance(content, bytes):
             raise InvalidValueError("body", (("$", "has a part that is not a named field"),))
         if (filename := part.get_filename()) is None:
             yield name, _decode_text(content, part.get_content_charset())
         else:
-            yield (
-                name,
-                {"name": filename, "type": part.get_content_type(), "base64": base64.b64encode(content).decode()},
-            )
+            encoded = base64.b64encode(content).decode()
+            yield name, {"name": filename, "type": part.get_content_type(), "base64": encoded}
 
 
 def _form_value(fields: Iterable[tuple[str, Any]]) -> Any:
@@ -130,9 +138,10 @@ def _form_value(fields: Iterable[tuple[str, Any]]) -> Any:
     values_by_name: dict[str, list[Any]] = {}
     for name, value in fields:
         values_by_name.setdefault(name, []).append(value)
-    form = {
-        name: values if len(values) > 1 or name.endswith("[]") else values[0] for name, values in values_by_name.items()
-    }
+    form = {}
+    for name, values in values_by_name.items():
+        is_list = len(values) > 1 or name.endswith("[]")
+        form[name] = values if is_list else values[0]
     payload = form.get("payload")
     text = payload.removeprefix(BYTE_ORDER_MARK) if isinstance(payload, str) else ""
     if len(form) == 1 and text.lstrip().startswith(("{", "[")):

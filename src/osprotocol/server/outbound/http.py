@@ -72,7 +72,8 @@ class Poster:
 
     def __init__(self, *, private: bool, proxy: OutgoingProxy | None = None, is_for_push: bool = False) -> None:
         self._is_for_push = is_for_push
-        self._private, self._proxy = private, proxy
+        self._private = private
+        self._proxy = proxy
         new_pool = partial(
             httpcore2.AsyncConnectionPool,
             ssl_context=ssl.create_default_context(),
@@ -88,9 +89,11 @@ class Poster:
         Only the response's status and its ``Retry-After`` header are used.
         """
         # `via` is the phrase that error texts add for a proxy. It is empty exactly if the connection is direct.
-        pool, via = self._pool, ""
+        via = ""
+        pool = self._pool
         if self._proxy is not None and self._proxy_pool is not None and proxy_for(self._proxy, url):
-            pool, via = self._proxy_pool, f" through the proxy {self._proxy.name}"
+            via = f" through the proxy {self._proxy.name}"
+            pool = self._proxy_pool
         try:
             parsed = httpx2.URL(url)
             if via:
@@ -111,9 +114,8 @@ class Poster:
             response_headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in response.headers}
             # HTTPS is tunneled, so the response is the endpoint's own. With plain HTTP, it may be the proxy's.
             response_via = via if parsed.scheme == "http" else ""
-            return self._result_of(
-                response.status, retry_after_us(response_headers, SystemClock().now()) or 0, response_via
-            )
+            wait_us = retry_after_us(response_headers, SystemClock().now()) or 0
+            return self._result_of(response.status, wait_us, response_via)
         except (TimeoutError, httpcore2.TimeoutException):
             return SendResult(f"no answer within {_RESPONSE_TIMEOUT_S:g} s{via}")
         except ForbiddenAddressError as error:
@@ -172,7 +174,7 @@ async def _check_for_proxy(host: str, private: bool) -> None:
     """
     try:
         async with asyncio.timeout(_LOOKUP_TIMEOUT_S):
-            addresses = await _resolve(host, 0)
+            addresses = await _resolve(host, port=0)  # any port
     except (socket.gaierror, TimeoutError):
         addresses = []
     for address in addresses:
@@ -181,7 +183,8 @@ async def _check_for_proxy(host: str, private: bool) -> None:
     name = host.rstrip(".")
     is_internal = "." not in name or name.endswith(_INTERNAL_DOMAINS)
     # No top-level domain begins with a digit, so the proxy might read such a name as an IP address.
-    is_number = name.rpartition(".")[2][:1].isdigit()
+    _, _, top_level_domain = name.rpartition(".")
+    is_number = top_level_domain[:1].isdigit()
     if not addresses and (is_number or (is_internal and not private)):
         raise ForbiddenAddressError(f"{host} is not a public name")
 
@@ -189,8 +192,8 @@ async def _check_for_proxy(host: str, private: bool) -> None:
 async def _resolve(host: str, port: int) -> list[str]:
     """Return the distinct IP addresses of a host, in the resolver's order."""
     address_infos = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    # Item 4 of each entry is the socket address, which begins with the IP address.
-    return list(dict.fromkeys(str(info[4][0]) for info in address_infos))
+    # Each entry ends with the socket address, which begins with the IP address.
+    return list(dict.fromkeys(str(socket_address[0]) for *_, socket_address in address_infos))
 
 
 class _CheckedBackend(httpcore2.AsyncNetworkBackend):

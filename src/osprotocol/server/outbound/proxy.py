@@ -31,9 +31,10 @@ class OutgoingProxy:
     def __post_init__(self) -> None:
         try:
             parts = urlsplit(self.url)
-            is_valid = parts.scheme == "http" and bool(parts.hostname) and parts.port != 0
-            is_valid = is_valid and parts.path in ("", "/") and not (parts.query or parts.fragment)
-        except ValueError:
+            has_address = parts.scheme == "http" and bool(parts.hostname) and parts.port != 0
+            has_nothing_else = parts.path in ("", "/") and not parts.query and not parts.fragment
+            is_valid = has_address and has_nothing_else
+        except ValueError:  # The port or the IPv6 address is malformed.
             is_valid = False
         if not is_valid or not self.url.isprintable() or " " in self.url:
             advice = "use http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, with special characters percent-encoded"
@@ -51,7 +52,8 @@ def proxy_for(proxy: OutgoingProxy | None, url: str) -> str | None:
         return None
     try:
         parts = urlsplit(url)
-        host, port = (parts.hostname or "").rstrip("."), parts.port or (80 if parts.scheme == "http" else 443)
+        host = (parts.hostname or "").rstrip(".")
+        port = parts.port or (80 if parts.scheme == "http" else 443)
     except ValueError:
         return proxy.url  # The HTTP client will report the invalid URL.
     if is_loopback(host) and not is_loopback(urlsplit(proxy.url).hostname or ""):
@@ -68,6 +70,6 @@ def _matches_entry(entry: str, host: str, port: int) -> bool:
     """
     try:
         return ipaddress.ip_address(host) in ipaddress.ip_network(entry.strip("[]"), strict=False)
-    except ValueError:
+    except ValueError:  # The host or the entry is a name, not an IP address.
         domain = entry.removesuffix(f":{port}").lstrip("*").strip(".[]")
         return entry == "*" or host == domain or host.endswith(f".{domain}")

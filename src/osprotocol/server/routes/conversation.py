@@ -91,18 +91,26 @@ async def call_run(
     sent: Annotated[WriteRequest[CallBody], json_body(CallBody)],
 ) -> Response:
     """Call a run, and wait up to 5 seconds for its reply."""
+    body = sent.body
     # Resolve the id in the path, which may be abbreviated, to the run's full id.
-    body, run_id = sent.body, (await state.engine.get(run_id)).run_id
+    run_id = (await state.engine.get(run_id)).run_id
     # Without an explicit id, derive one from the user and the Idempotency-Key. Without either, `call_of` makes one.
-    call_id = body.id or (sent.key and digest(f"{principal.name}\n{sent.key}".encode()))
+    call_id = body.id
+    if not call_id and sent.key:
+        call_id = digest(f"{principal.name}\n{sent.key}".encode())
     call = call_of(body.name, body.value, call_id, principal.name)
     # If the caller's remaining time fits in this request, the engine enforces it and raises `CallError`. Otherwise this
     # request stops waiting after `_LONG_POLL_MS`, and the call stays pending.
-    timeout_s = body.timeout_ms / 1_000 if body.timeout_ms and body.timeout_ms <= _LONG_POLL_MS else None
+    call_timeout_s: float | None = None
+    poll_timeout_s: float | None = None
+    if body.timeout_ms and body.timeout_ms <= _LONG_POLL_MS:
+        call_timeout_s = body.timeout_ms / 1_000
+    else:
+        poll_timeout_s = _LONG_POLL_MS / 1_000
     try:
         with acting_as(principal):
-            async with asyncio.timeout(None if timeout_s else _LONG_POLL_MS / 1_000):
-                result = await state.engine.call(run_id, call, timeout_s)
+            async with asyncio.timeout(poll_timeout_s):
+                result = await state.engine.call(run_id, call, call_timeout_s)
     except TimeoutError:
         return reply(b'{"id":%b,"pending":true,"result":null}' % encode(call.id).encode())
     answer = b'{"id":%b,"pending":false,"result":%b}' % (encode(call.id).encode(), result)

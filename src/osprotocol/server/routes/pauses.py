@@ -47,22 +47,22 @@ async def _set_paused(
 @router.post("/queues/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS))
 async def pause_queue(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """Stop executing the runs of a queue. Running steps finish, and new runs wait."""
-    return await _set_paused(state, call, "queue", name, True)
+    return await _set_paused(state, call, "queue", name, paused=True)
 
 
 @router.post("/queues/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS))
 async def resume_queue(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """End the pause of a queue."""
-    return await _set_paused(state, call, "queue", name, False)
+    return await _set_paused(state, call, "queue", name, paused=False)
 
 
 @router.post("/workflows/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
 async def pause_workflow(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """Stop executing the runs of a workflow. Running steps finish, and new runs wait."""
-    return await _set_paused(state, call, "workflow", name, True)
+    return await _set_paused(state, call, "workflow", name, paused=True)
 
 
 @router.post("/workflows/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
 async def resume_workflow(name: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
     """End the pause of a workflow."""
-    return await _set_paused(state, call, "workflow", name, False)
+    return await _set_paused(state, call, "workflow", name, paused=False)

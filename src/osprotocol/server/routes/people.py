@@ -152,7 +152,8 @@ async def show_me(state: RequestState, principal: AnyUser) -> Response:
 
 async def _describe_caller(state: ScopedState) -> Me:
     """Describe the caller. The roles and workflows are those in effect, and a token may have fewer than its user."""
-    principal, user = state.principal, await state.services.users.find(state.principal.name)
+    principal = state.principal
+    user = await state.services.users.find(principal.name)
     return Me(
         name=principal.name,
         roles=tuple(role.value for role in Role if role in principal.roles),
@@ -313,7 +314,8 @@ async def list_tokens(
 
 async def own_tokens(state: ScopedState) -> list[TokenInfo]:
     """Return the caller's tokens. A caller that uses a token limited to certain workflows sees only that token."""
-    principal, tokens = state.principal, await state.services.tokens.all(state.principal.name)
+    principal = state.principal
+    tokens = await state.services.tokens.all(principal.name)
     if principal.workflows is None or principal.session is not None:
         return tokens
     return [token for token in tokens if principal.via == f"token {token.id}"]
@@ -373,19 +375,19 @@ def check_new_token(principal: Principal, body: NewTokenBody) -> None:
         NotPermittedError: one of these rules is broken.
     """
     is_own = body.user is None or identity(body.user) == identity(principal.name)
+    roles = {Role(name) for name in body.roles or ()}
     if is_own:
         principal.check_session("create a token", "sign in and create it under Settings, or use an admin's token")
-    if not is_own:
+        if not roles <= principal.roles:
+            raise e.NotPermittedError(principal.name, "create a token with roles that they do not have")
+    else:
         principal.check(Permission.PEOPLE)
-    roles = {Role(name) for name in body.roles or ()}
-    if is_own and not roles <= principal.roles:
-        raise e.NotPermittedError(principal.name, "create a token with roles that they do not have")
-    if not is_own and (body.roles is None or Role.APPROVER in roles):
-        raise e.NotPermittedError(
-            principal.name,
-            "create a token that votes for another person",
-            "choose roles without approver, or ask that person to create it",
-        )
+        if body.roles is None or Role.APPROVER in roles:
+            raise e.NotPermittedError(
+                principal.name,
+                "create a token that votes for another person",
+                "choose roles without approver, or ask that person to create it",
+            )
     if principal.workflows is not None and not set(body.workflows or principal.workflows) <= principal.workflows:
         raise e.NotPermittedError(principal.name, "create a token for workflows that they cannot use")
 
@@ -447,7 +449,8 @@ async def read_audit(
         if workflows is None:
             raise
         entries = []  # the error could name runs that are hidden from the caller
-    return [_redact_entry(entry) for entry in entries], entries[-1].number if len(entries) == limit else None
+    next_before = entries[-1].number if len(entries) == limit else None
+    return [_redact_entry(entry) for entry in entries], next_before
 
 
 def _redact_entry(entry: AuditEntry) -> AuditEntry:
@@ -493,6 +496,6 @@ async def verify_audit(
             raise e.InvalidOptionError("head", "must be NUMBER:HASH from an earlier check")
         earlier_head = int(number), entry_hash
     # The log is a hash chain, and its head is the number and hash of the newest entry.
-    newest = await state.services.audit_log.head()
+    newest_number, newest_hash = await state.services.audit_log.head()
     first_broken = await state.services.audit_log.verify(earlier_head)
-    return reply(AuditCheck(ok=first_broken is None, broken=first_broken, number=newest[0], hash=newest[1]))
+    return reply(AuditCheck(ok=first_broken is None, broken=first_broken, number=newest_number, hash=newest_hash))

@@ -5,8 +5,8 @@ sends a message to the runs that wait for it. A *callback URL* is an endpoint th
 protected by a token in the URL. Neither has a signed-in caller, so both use the unscoped engine.
 
 Senders repeat a delivery until they get a 2xx status, Stripe for days. So an error is returned only if a repeat could
-succeed, or if the request is not authentic. Repeats are recognized by the delivery's id. A route's docstring is its
-description in the OpenAPI document.
+succeed, or if the request is not authentic. A receiver recognizes repeats by the *signed id*, the id of the delivery
+that the signature covers (see `signatures.py`). A route's docstring is its description in the OpenAPI document.
 """
 
 from __future__ import annotations
@@ -85,7 +85,9 @@ class _Delivery(NamedTuple):
 )
 async def receive_webhook(name: str, state: RequestState, request: Request, envelope: Envelope = False) -> Response:
     """Receive JSON or a form from another service, signed with the receiver's secret. A repeat counts once."""
-    receiver, body, headers = await state.services.receivers.find(name), await request.body(), request.headers
+    receiver = await state.services.receivers.find(name)
+    body = await request.body()
+    headers = request.headers
     now_s = state.services.clock.now() // US_PER_S
     verify = partial(check_signature, receiver.scheme, receiver.secret, headers, body, now_s)
     signed_id = await _offload_if_large(len(body), verify)
@@ -95,8 +97,10 @@ async def receive_webhook(name: str, state: RequestState, request: Request, enve
         return response
     # GitHub sends its delivery id in a header that is not signed. Use that as the visible id, but keep `signed_id`,
     # which cannot be forged, to recognize repeats.
-    delivery_id = (event_id(headers, None) if receiver.scheme == "github" else None) or signed_id
-    delivery = _Delivery(delivery_id, event_name(headers, value), value, envelope, len(body))
+    unsigned_id = event_id(headers, None) if receiver.scheme == "github" else None
+    delivery = _Delivery(
+        id=unsigned_id or signed_id, event=event_name(headers, value), body=value, has_envelope=envelope, size=len(body)
+    )
     if receiver.workflow is None:
         return acknowledgement(request, await _send_as_message(state, receiver, delivery, signed_id))
     return acknowledgement(request, await _start_run(state, receiver, receiver.workflow, delivery, signed_id))
@@ -118,17 +122,19 @@ async def receive_callback(
     """Receive JSON or a form at the ``callback_url`` of a step. A repeat counts once."""
     if not await is_callback_token(state.services, key, name, token):
         raise e.InvalidSignatureError("the URL was not created by a step")
-    body, value = await request.body(), await _parse_body(request)
+    body = await request.body()
+    value = await _parse_body(request)
     if (response := handshake_response(request, value)) is not None:
         return response
     delivery_id = event_id(request.headers, value) or hashlib.sha256(body).hexdigest()
-    delivery = _Delivery(delivery_id, event_name(request.headers, value), value, envelope, len(body))
-    # The arguments of `message_of` are the message's name, value, key, id and sender. Here the key stands for a single
-    # run, so the message is not shared with other runs.
-    message = await _offload_if_large(
-        len(body), partial(message_of, name, delivery.value, key, f"{key}/{delivery_id}", "callback-url")
+    delivery = _Delivery(
+        id=delivery_id, event=event_name(request.headers, value), body=value, has_envelope=envelope, size=len(body)
     )
-    return acknowledgement(request, Received(runs=await state.unscoped.engine.send(message._replace(is_shared=False))))
+    build_message = partial(message_of, name, delivery.value, key=key, id=f"{key}/{delivery_id}", by="callback-url")
+    message = await _offload_if_large(len(body), build_message)
+    # The key stands for a single run, so the message is not shared with other runs.
+    run_count = await state.unscoped.engine.send(message._replace(is_shared=False))
+    return acknowledgement(request, Received(runs=run_count))
 
 
 async def _parse_body(request: Request) -> Any:
@@ -151,7 +157,9 @@ async def _send_as_message(state: ScopedState, receiver: Receiver, delivery: _De
     key = value_at(delivery.body, receiver.key_path) if receiver.key_path is not None else ""
     if key is None:
         return await _skip(state, receiver, delivery, f"the body has no value at {receiver.key_path}")
-    build_message = partial(message_of, receiver.name, delivery.value, str(key), signed_id, f"webhook:{receiver.name}")
+    build_message = partial(
+        message_of, receiver.name, delivery.value, key=str(key), id=signed_id, by=f"webhook:{receiver.name}"
+    )
     return Received(runs=await state.unscoped.engine.send(await _offload_if_large(delivery.size, build_message)))
 
 
@@ -159,17 +167,20 @@ async def _start_run(
     state: ScopedState, receiver: Receiver, workflow_name: str, delivery: _Delivery, signed_id: str
 ) -> Received:
     """Start a run for a delivery, unless an earlier copy has started one. Skip a body that is not a valid input."""
-    workflow, idempotency_key = find_workflow(workflow_name), f"{receiver.name}/{signed_id}"
+    workflow = find_workflow(workflow_name)
+    idempotency_key = f"{receiver.name}/{signed_id}"
     if len(idempotency_key) > limits.IDEMPOTENCY_KEY_CHARACTERS:
         idempotency_key = f"{receiver.name}/{hashlib.sha256(signed_id.encode()).hexdigest()}"
     labels = {"webhook": receiver.name, "delivery": delivery.id[: limits.LABEL_VALUE_CHARACTERS]}
-    if await _has_run(state, workflow_name, idempotency_key, None if delivery.id == signed_id else labels):
+    has_unsigned_id = delivery.id != signed_id
+    if await _has_run(state, workflow_name, idempotency_key, labels if has_unsigned_id else None):
         return Received(runs=0)
     try:
         input_json = await _offload_if_large(delivery.size, partial(workflow.parameters.dump, (delivery.value,), {}))
     except e.InvalidValueError as error:
         return await _skip(state, receiver, delivery, describe(error))
-    labels |= {} if delivery.event is None else {"event": delivery.event}
+    if delivery.event is not None:
+        labels["event"] = delivery.event
     # A label that the workflow sets itself keeps its value, except for "webhook".
     labels = {
         label: text for label, text in labels.items() if label == "webhook" or label not in workflow.options.labels
@@ -202,7 +213,10 @@ async def _skip(state: ScopedState, receiver: Receiver, delivery: _Delivery, rea
     _log.warning(
         "receiver %s skipped delivery %r of event %r: %s. Its body is not stored; "
         "if you want it, correct the workflow or the receiver, and resend it from the service",
-        *(receiver.name, delivery.id, delivery.event, reason),
+        receiver.name,
+        delivery.id,
+        delivery.event,
+        reason,
     )
     return Skipped(runs=0, skipped=reason)
 

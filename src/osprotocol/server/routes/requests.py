@@ -118,7 +118,9 @@ async def list_inbox(
     """List requests, oldest first."""
     if person is not None and identity(person) != identity(principal.name):
         principal.check(Permission.AUDIT)  # the result reveals that person's groups
-    request_filter = RequestFilter(_OPEN_FILTER_BY_TEXT[open], principal.name if mine else person, kind, run)
+    request_filter = RequestFilter(
+        open=_OPEN_FILTER_BY_TEXT[open], person=principal.name if mine else person, kind=kind, run_id=run
+    )
     page = await state.engine.requests(request_filter, limit, cursor)
     return reply_whole_items(state.engine, page.items, page.next_cursor)
 
@@ -166,8 +168,10 @@ async def vote(
         RequestError: the vote does not count. The message says why.
     """
     edited_payload = body.value if isinstance(body, ApproveBody) else None
-    person, responder = state.principal.name, _responder_for(state, request)
-    request_id = request.id if is_named or not is_interrupt(request) else None
+    person = state.principal.name
+    responder = _responder_for(state, request)
+    engine_selects = not is_named and is_interrupt(request)
+    request_id = None if engine_selects else request.id
     return await responder.vote(approved, body.reason, request_id, person, body.seen, body.channel, edited_payload)
 
 
@@ -200,7 +204,8 @@ async def _act_on_open_request(
 ) -> Response:
     """Like `_act_on_request`, but for the run's only open request of the given kinds.
 
-    `value` is the answer, which can select among several attention requests; see `_find_only_open_request`.
+    Errors name the first of the `kinds`. `value` is the answer, which can select among several attention requests; see
+    `_find_only_open_request`.
     """
     run_id = (await state.engine.get(run_id)).run_id
 
@@ -216,17 +221,19 @@ async def _act_on_open_request(
     async def rebuild(_: str | None) -> Response:
         # The lost response does not say which request it was, so take the newest that the caller has answered or
         # delegated.
-        handled_by_caller = [
-            request
-            for request in await _requests_of_run(state, run_id, kinds)
-            if state.principal.name
-            in [response.by for response in request.responses] + [delegation.by for delegation in request.delegations]
-        ]
+        requests = await _requests_of_run(state, run_id, kinds)
+        handled_by_caller = [request for request in requests if _has_handled(state.principal.name, request)]
         if not handled_by_caller:
-            raise e.RequestNotFoundError(run_id, "", kinds[0])
+            raise e.RequestNotFoundError(run_id, request_id="", kind=kinds[0])
         return reply(await state.engine.whole(handled_by_caller[-1]))
 
     return await execute_once(state, call, execute, rebuild)
+
+
+def _has_handled(person: str, request: Request) -> bool:
+    """Return whether a person has answered or delegated a request."""
+    has_answered = any(response.by == person for response in request.responses)
+    return has_answered or any(delegation.by == person for delegation in request.delegations)
 
 
 async def _requests_of_run(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
@@ -234,7 +241,8 @@ async def _requests_of_run(state: ScopedState, run_id: str, kinds: tuple[str, ..
 
     An interrupt also counts as an approval.
     """
-    engine, request_filter = state.engine, RequestFilter(None, run_id=run_id)
+    engine = state.engine
+    request_filter = RequestFilter(open=None, run_id=run_id)
     all_requests = every(lambda cursor: engine.requests(request_filter, limits.PAGE_SIZE, cursor))
     return [request async for request in all_requests if counts_as(request, kinds)]
 
@@ -265,19 +273,23 @@ async def _find_only_open_request(state: ScopedState, run_id: str, kinds: tuple[
         check_not_decided(run_id, status.is_final, last.id, last.status, [response.by for response in last.responses])
     if status.is_final:
         raise e.InvalidTransitionError(run_id, f"answer its {kinds[0]}", status.value)
-    raise e.RequestNotFoundError(run_id, "", kinds[0])
+    raise e.RequestNotFoundError(run_id, request_id="", kind=kinds[0])
 
 
 @router.post("/requests/{request_id}/approve", responses=responses_of(Request, *_VOTE_ERRORS))
 async def approve_request(request_id: str, state: RequestState, principal: Answerer, call: ApproveCall) -> Response:
     """Approve a request, or answer an interrupt with ``true``. The voter is the signed-in person."""
-    return await _act_on_request(state, call, request_id, lambda request: vote(state, request, True, call.body))
+    return await _act_on_request(
+        state, call, request_id, lambda request: vote(state, request, approved=True, body=call.body)
+    )
 
 
 @router.post("/requests/{request_id}/reject", responses=responses_of(Request, *_VOTE_ERRORS))
 async def reject_request(request_id: str, state: RequestState, principal: Answerer, call: RejectCall) -> Response:
     """Reject a request, or answer an interrupt with ``false``."""
-    return await _act_on_request(state, call, request_id, lambda request: vote(state, request, False, call.body))
+    return await _act_on_request(
+        state, call, request_id, lambda request: vote(state, request, approved=False, body=call.body)
+    )
 
 
 async def respond(state: ScopedState, request: Request, body: RespondBody) -> Request:
@@ -301,7 +313,11 @@ async def respond_to_request(request_id: str, state: RequestState, principal: Re
 async def approve_run(run_id: str, state: RequestState, principal: Answerer, call: ApproveCall) -> Response:
     """Approve the only open approval of a run, or else its only open interrupt."""
     return await _act_on_open_request(
-        state, call, run_id, ("approval",), lambda request: vote(state, request, True, call.body, is_named=False)
+        state,
+        call,
+        run_id,
+        ("approval",),
+        lambda request: vote(state, request, approved=True, body=call.body, is_named=False),
     )
 
 
@@ -309,7 +325,11 @@ async def approve_run(run_id: str, state: RequestState, principal: Answerer, cal
 async def reject_run(run_id: str, state: RequestState, principal: Answerer, call: RejectCall) -> Response:
     """Reject the only open approval of a run, or else its only open interrupt."""
     return await _act_on_open_request(
-        state, call, run_id, ("approval",), lambda request: vote(state, request, False, call.body, is_named=False)
+        state,
+        call,
+        run_id,
+        ("approval",),
+        lambda request: vote(state, request, approved=False, body=call.body, is_named=False),
     )
 
 
@@ -398,7 +418,8 @@ async def put_gate(
     call: Annotated[WriteRequest[GateBody], json_body(GateBody)],
 ) -> Response:
     """Put a gate on a run: it stops before its next step until people answer."""
-    execution, command = await state.client.get(run_id), _gate_command(call.body)
+    execution = await state.client.get(run_id)
+    command = _gate_command(call.body)
 
     async def execute() -> Response:
         return _reply_created((await state.engine.execute(execution.id, command)).reply)
@@ -406,7 +427,7 @@ async def put_gate(
     async def rebuild(_: str | None) -> Response:
         # Find the gate among the run's open and closed requests by the digest of its content, or else take the last
         # request of the page.
-        page = await state.engine.requests(RequestFilter(None, run_id=execution.id), limits.PAGE_SIZE, None)
+        page = await state.engine.requests(RequestFilter(open=None, run_id=execution.id), limits.PAGE_SIZE, None)
         matching_gates = [request for request in page.items if request.gate and request.digest == command.digest]
         return _reply_created((matching_gates or page.items)[-1])
 
@@ -424,25 +445,40 @@ def _gate_payload(payload: Any) -> str | None:
     """
     data, metadata = payload if isinstance(payload, ValueWithMetadata) else (payload, "")
     contents: dict[str, bytes] = {}
-    text = approval_text(
-        None if data is None else ValueWithMetadata(extract_contents(data, contents), metadata), "payload", "editable"
-    )
+    without_contents = None if data is None else ValueWithMetadata(extract_contents(data, contents), metadata)
+    text = approval_text(without_contents, "payload", "editable")
     return text and with_files(text, contents)
 
 
 def _gate_command(body: GateBody) -> c.OpenRequest:
-    """Validate a gate, and return the command that opens its approval or input request."""
+    """Validate a gate, and return the command that opens its approval or input request.
+
+    A gate has no epoch or position, because it does not come from the workflow's code. The run's `key` is a
+    placeholder, since the engine gets the run's id along with the command.
+    """
     check_prompt(body.prompt, "prompt")
-    if body.kind == "approval":
-        if body.timeout_ms is not None:
-            raise e.InvalidOptionError("kind", "an approval takes a config, not timeoutMs")
-        config = body.config or ApprovalConfig()
-        check_config(config)
-        payload = _gate_payload(body.payload)
-        editable = None if body.schema_ is None else Editable(body.schema_, payload)
-        # The first three arguments are the run's key, the epoch and the position, as for the input below. A gate has no
-        # epoch or position, because it does not come from the workflow's code.
-        return approval_request(0, None, None, body.prompt, config, payload, body.on_reject, editable)
+    return _approval_gate_command(body) if body.kind == "approval" else _input_gate_command(body)
+
+
+def _approval_gate_command(body: GateBody) -> c.OpenRequest:
+    if body.timeout_ms is not None:
+        raise e.InvalidOptionError("kind", "an approval takes a config, not timeoutMs")
+    config = body.config or ApprovalConfig()
+    check_config(config)
+    payload = _gate_payload(body.payload)
+    return approval_request(
+        key=0,
+        epoch=None,
+        position=None,
+        message=body.prompt,
+        config=config,
+        payload=payload,
+        on_reject=body.on_reject,
+        editable=None if body.schema_ is None else Editable(body.schema_, payload),
+    )
+
+
+def _input_gate_command(body: GateBody) -> c.OpenRequest:
     if body.config is not None or body.payload is not None:
         raise e.InvalidOptionError("kind", "an input takes a schema and timeoutMs, not a config or payload")
     problem = find_problem(body.schema_)

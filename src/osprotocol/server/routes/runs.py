@@ -103,20 +103,23 @@ async def start_run(
     call: Annotated[WriteRequest[StartBody], json_body(StartBody)],
 ) -> Response:
     """Start a run. Returns 200 if the run of ``options.idempotencyKey`` already exists."""
-    body, engine = call.body, state.engine
-    workflow = find_startable(state, body.workflow)
+    workflow = find_startable(state, call.body.workflow)
     # Old releases only: convert the body of an earlier client.
-    body = translate_start(request, workflow.parameters, body)
+    body = translate_start(request, workflow.parameters, call.body)
     input_json = workflow.parameters.dump_given(body.input)
 
     async def execute() -> Response:
         already_exists = await _run_exists(state, body)
-        update = await engine.start(workflow, input_json, body.options)
+        update = await state.engine.start(workflow, input_json, body.options)
         # A run with an origin is a retry or fork of an earlier run, so it does not count as created by this request.
-        return await _reply_run(state, update, 200 if already_exists or update.read().origin is not None else 201)
+        is_created = not already_exists and update.read().origin is None
+        return await _reply_run(state, update, 201 if is_created else 200)
+
+    async def rebuild(run_id: str | None) -> Response:
+        return await _reply_current_run(state, run_id or "", 201)
 
     with _as_calling_run(request):
-        return await execute_once(state, call, execute, lambda run_id: _reply_current_run(state, run_id or "", 201))
+        return await execute_once(state, call, execute, rebuild)
 
 
 @router.post(
@@ -134,12 +137,11 @@ async def start_many_runs(
     inputs_json = [workflow.parameters.dump_given(run_input) for run_input in body.inputs]
 
     async def execute() -> Response:
-        return reply(
-            RunIds(run_ids=tuple(await state.engine.start_many(workflow, inputs_json, body.options, body.first)))
-        )
+        run_ids = await state.engine.start_many(workflow, inputs_json, body.options, body.first)
+        return reply(RunIds(run_ids=tuple(run_ids)))
 
     with _as_calling_run(request):
-        return await execute_once(state, call, execute, lambda _: execute())
+        return await execute_once(state, call, execute, rebuild=lambda _: execute())
 
 
 def find_startable(state: ScopedState, name: str) -> Workflow[..., Any]:
@@ -168,9 +170,8 @@ async def _run_exists(state: ScopedState, body: StartBody) -> bool:
 
 async def _reply_run(state: ScopedState, update: Update, status: int = 200) -> Response:
     """Respond with the run's `RunDetail`. The status 201 adds a Location header."""
-    return reply(
-        await run_detail_json(state.engine, update), status, f"/runs/{update.run_id}" if status == 201 else None
-    )
+    location = f"/runs/{update.run_id}" if status == 201 else None
+    return reply(await run_detail_json(state.engine, update), status, location)
 
 
 async def _reply_current_run(state: ScopedState, run_id: str, status: int = 200) -> Response:
@@ -217,9 +218,20 @@ async def _filter_from_query(
 ) -> Filter:
     """Build a filter for runs from the query. FastAPI adds these parameters to each route that uses `FilterQuery`."""
     check_one_workflow(request.query_params)
-    started, ended = (started_after, started_before), (ended_after, ended_before)
     run_filter = filter_of(
-        status, workflow, label, text, *started, parent, *ended, failure, continued, children, arguments or None
+        status=status,
+        workflow=workflow,
+        label=label,
+        text=text,
+        started_after=started_after,
+        started_before=started_before,
+        parent=parent,
+        ended_after=ended_after,
+        ended_before=ended_before,
+        failure=failure,
+        continued=continued,
+        children=children,
+        arguments=arguments or None,
     )
     return replace(run_filter, retrying=retrying)
 
@@ -281,9 +293,10 @@ async def list_steps(
     update = await state.engine.get(run_id)
     if limit is None and not cursor:
         return reply_whole_items(state.engine, await state.engine.steps(update.run_id))
-    # `step_page` is not part of the `Engine` interface. It returns the steps and the next cursor.
-    engine, size = ScopedEngine(state.unscoped.engine, principal), limit or limits.PAGE_SIZE_DEFAULT
-    return reply_whole_items(state.engine, *await engine.step_page(update.run_id, cursor, size))
+    # `step_page` is not part of the `Engine` interface, which is the declared type of `state.engine`.
+    engine = ScopedEngine(state.unscoped.engine, principal)
+    steps, next_cursor = await engine.step_page(update.run_id, cursor, limit or limits.PAGE_SIZE_DEFAULT)
+    return reply_whole_items(state.engine, steps, next_cursor)
 
 
 @router.get(
@@ -425,9 +438,10 @@ async def _retry_or_fork(
     async def execute() -> Response:
         return await _reply_run(state, await state.engine.take_over(origin_id, kind, after_step, again=again), 201)
 
-    return await execute_once(
-        state, call, execute, lambda new_run_id: _reply_current_run(state, new_run_id or origin_id, 201)
-    )
+    async def rebuild(new_run_id: str | None) -> Response:
+        return await _reply_current_run(state, new_run_id or origin_id, 201)
+
+    return await execute_once(state, call, execute, rebuild)
 
 
 @router.post(
@@ -442,7 +456,7 @@ async def retry_run(
     call: Annotated[WriteRequest[RetryBody], json_body(RetryBody, optional=True)],
 ) -> Response:
     """Retry a failed or cancelled run as a new run. Returns 409 if it already continues as another run."""
-    return await _retry_or_fork(state, call, run_id, "retry", None, call.body.again)
+    return await _retry_or_fork(state, call, run_id, "retry", after_step=None, again=call.body.again)
 
 
 @router.post("/runs/{run_id}/fork", status_code=201, responses=responses_of(RunDetail, *_CONTROL_ERRORS, status=201))

@@ -75,7 +75,7 @@ async def set_schedule(
     async def execute() -> Response:
         return reply(await state.engine.set_schedule(new_schedule, principal.name))
 
-    return await execute_once(state, call, execute, lambda _: _reply_schedule(state, name))
+    return await execute_once(state, call, execute, rebuild=lambda _: _reply_schedule(state, name))
 
 
 async def _reply_schedule(state: ScopedState, name: str) -> Response:
@@ -90,7 +90,7 @@ async def _change_schedule(state: ScopedState, call: WriteRequest[Any], name: st
     async def execute() -> Response:
         return reply(await state.engine.change_schedule(schedule.name, action, state.principal.name))
 
-    return await execute_once(state, call, execute, lambda _: _reply_schedule(state, name))
+    return await execute_once(state, call, execute, rebuild=lambda _: _reply_schedule(state, name))
 
 
 @router.post("/schedules/{name}/pause", responses=responses_of(ScheduleInfo, *_CHANGE_ERRORS))
@@ -130,7 +130,7 @@ async def trigger_schedule(name: str, state: RequestState, principal: Starter, c
     async def execute() -> Response:
         return await reply_created(await state.engine.trigger(schedule.name, principal.name))
 
-    return await execute_once(state, call, execute, reply_created)
+    return await execute_once(state, call, execute, rebuild=reply_created)
 
 
 @router.post("/schedules/{name}/backfill", responses=responses_of(RunIds, *_CHANGE_ERRORS))
@@ -141,10 +141,11 @@ async def backfill_schedule(
     call: Annotated[WriteRequest[BackfillBody], json_body(BackfillBody)],
 ) -> Response:
     """Start the runs of a schedule that were due in a period and did not start."""
-    schedule, body = await find_schedule(state, name), call.body
+    schedule = await find_schedule(state, name)
+    body = call.body
 
     async def execute() -> Response:
         ids = await state.engine.backfill(schedule.name, body.start, body.end, principal.name)
         return reply(RunIds(run_ids=tuple(ids)))
 
-    return await execute_once(state, call, execute, lambda _: execute())
+    return await execute_once(state, call, execute, rebuild=lambda _: execute())

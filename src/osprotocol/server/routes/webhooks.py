@@ -76,15 +76,15 @@ async def set_webhook(
 
     Only the first response contains the secret.
     """
-    body, secrets = call.body, list[str | None]()
+    body = call.body
+    secrets = list[str | None]()
 
     async def execute() -> Response:
         secrets.append(await state.services.webhooks.set(body.name, body.url, body.events, by=principal.name))
         return await _reply_without_secret(state, body.name)
 
-    return _with_secret(
-        await execute_once(state, call, execute, lambda _: _reply_without_secret(state, body.name)), secrets
-    )
+    response = await execute_once(state, call, execute, rebuild=lambda _: _reply_without_secret(state, body.name))
+    return _with_secret(response, secrets)
 
 
 @router.post("/webhooks/{name}/test", responses=responses_of(WebhookTest, *_CHANGE_ERRORS))
@@ -94,7 +94,7 @@ async def test_webhook(name: str, state: RequestState, principal: WebhookAdmin, 
     async def execute() -> Response:
         return reply(await send_test_message(state, name))
 
-    return await execute_once(state, call, execute, lambda _: execute())
+    return await execute_once(state, call, execute, rebuild=lambda _: execute())
 
 
 async def send_test_message(state: ScopedState, name: str) -> WebhookTest:
@@ -118,7 +118,8 @@ async def rotate_webhook(name: str, state: RequestState, principal: WebhookAdmin
         secrets.append(await state.services.webhooks.rotate_secret(name, by=principal.name))
         return await _reply_without_secret(state, name)
 
-    return _with_secret(await execute_once(state, call, execute, lambda _: _reply_without_secret(state, name)), secrets)
+    response = await execute_once(state, call, execute, rebuild=lambda _: _reply_without_secret(state, name))
+    return _with_secret(response, secrets)
 
 
 @router.post("/webhooks/{name}/replay", responses=responses_of(WebhookInfo, *_CHANGE_ERRORS))
@@ -134,7 +135,7 @@ async def replay_webhook(
         await state.services.webhooks.replay(name, call.body.since, by=principal.name)
         return await _reply_webhook(state, name)
 
-    return await execute_once(state, call, execute, lambda _: _reply_webhook(state, name))
+    return await execute_once(state, call, execute, rebuild=lambda _: _reply_webhook(state, name))
 
 
 @router.post("/webhooks/{name}/off", responses=responses_of(WebhookInfo, *_CHANGE_ERRORS))
@@ -145,7 +146,7 @@ async def switch_webhook_off(name: str, state: RequestState, principal: WebhookA
         await state.services.webhooks.switch_off(name, by=principal.name)
         return await _reply_webhook(state, name)
 
-    return await execute_once(state, call, execute, lambda _: _reply_webhook(state, name))
+    return await execute_once(state, call, execute, rebuild=lambda _: _reply_webhook(state, name))
 
 
 @router.post("/webhooks/{name}/on", responses=responses_of(WebhookInfo, *_CHANGE_ERRORS))
@@ -161,7 +162,7 @@ async def switch_webhook_on(
         await state.services.webhooks.switch_on(name, skip=call.body.skip, by=principal.name)
         return await _reply_webhook(state, name)
 
-    return await execute_once(state, call, execute, lambda _: _reply_webhook(state, name))
+    return await execute_once(state, call, execute, rebuild=lambda _: _reply_webhook(state, name))
 
 
 @router.delete(

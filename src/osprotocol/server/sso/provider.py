@@ -73,7 +73,8 @@ class Provider:
         group_roles: Sequence[tuple[str, str | None]] = (),
         proxy: OutgoingProxy | None = None,
     ) -> None:
-        self._group_roles, self._proxy = group_roles, proxy
+        self._group_roles = group_roles
+        self._proxy = proxy
         self._host = urlsplit(settings.issuer).netloc
         self._settings = settings
         self._redirect_uri = redirect_uri
@@ -100,7 +101,8 @@ class Provider:
             "code_challenge_method": "S256",
         }
         endpoint = str(metadata["authorization_endpoint"])
-        return f"{endpoint}{'&' if '?' in endpoint else '?'}{urlencode(query)}"
+        separator = "&" if "?" in endpoint else "?"
+        return f"{endpoint}{separator}{urlencode(query)}"
 
     async def account(self, flow: SignInFlow, query: Mapping[str, str]) -> Account:
         """Complete a sign-in, and return the person's account. `query` is that of the redirect to `REDIRECT_PATH`.
@@ -113,7 +115,9 @@ class Provider:
         if not hmac.compare_digest(query.get("state", "").encode(), flow.state.encode()):
             raise self._error("the answer belongs to another sign-in; try again")
         # The parameter "iss" is optional. As in the ID token, the issuer may lack its URL scheme.
-        if query.get("iss", metadata["issuer"]) not in (metadata["issuer"], metadata["issuer"].partition("://")[2]):
+        issuer = metadata["issuer"]
+        _, _, issuer_without_scheme = issuer.partition("://")
+        if query.get("iss", issuer) not in (issuer, issuer_without_scheme):
             raise self._error("the answer comes from another provider")
         # Keycloak lists the scopes of the whole realm, but rejects those that the client lacks. A retry can help only
         # while an optional scope is left to drop.
@@ -124,14 +128,13 @@ class Provider:
         tokens = await self._exchange_code(metadata, query.get("code", ""), flow)
         claims = await self._verify_id_token(metadata, tokens.get("id_token"), flow)
         claims, gap = await self._add_userinfo(metadata, tokens, claims)
-        groups = claims.get(self._settings.groups)
-        groups = [groups] if isinstance(groups, str) else groups
+        is_verified = _has_verified_email(claims)
         return Account(
-            issuer=metadata["issuer"],
+            issuer=issuer,
             subject=claims["sub"],
-            address=claims["email"] if _has_verified_email(claims) else None,
-            unverified_address="" if _has_verified_email(claims) else str(claims.get("email") or ""),
-            groups=tuple(group for group in groups if isinstance(group, str)) if isinstance(groups, list) else None,
+            address=claims["email"] if is_verified else None,
+            unverified_address="" if is_verified else str(claims.get("email") or ""),
+            groups=_group_names(claims.get(self._settings.groups)),
             gap=gap,
         )
 
@@ -146,7 +149,9 @@ class Provider:
             raise self._error(f"calls itself {str(reported_issuer)[:200]!r}, not {issuer!r}; use that name for --sso")
         for name in _REQUIRED_ENDPOINTS:
             check_secure_url(metadata.get(name), issuer)
-        self._metadata, self._keys, self._fetched_at = metadata, None, monotonic_s()
+        self._metadata = metadata
+        self._keys = None
+        self._fetched_at = monotonic_s()
         return metadata
 
     async def _exchange_code(self, metadata: dict[str, Any], code: str, flow: SignInFlow) -> dict[str, Any]:
@@ -209,8 +214,10 @@ class Provider:
         Raises:
             EngineError: userinfo describes another person, or it fails while roles depend on the missing groups.
         """
-        groups_claim, gap = self._settings.groups, None
-        userinfo_url, access_token = metadata.get("userinfo_endpoint"), tokens.get("access_token")
+        groups_claim = self._settings.groups
+        gap = None
+        userinfo_url = metadata.get("userinfo_endpoint")
+        access_token = tokens.get("access_token")
         lacks_groups = bool(self._group_roles) and groups_claim not in claims
         lacks_address = "email" not in claims or not any(claim in claims for claim in _VERIFIED_CLAIMS)
         if (lacks_groups or lacks_address) and userinfo_url is not None and isinstance(access_token, str):
@@ -218,13 +225,10 @@ class Provider:
                 check_secure_url(userinfo_url, self._settings.issuer)
                 userinfo = await self._get(userinfo_url, access_token)
             except EngineError as error:
-                # Fail the sign-in if a rule needs the groups that userinfo should have supplied. An overage is reported
-                # as a gap below instead.
-                if (
-                    lacks_groups
-                    and not _has_overage(claims, groups_claim)
-                    and any(group for _, group in self._group_roles)
-                ):
+                # Fail the sign-in if a rule needs the groups that userinfo should have supplied. If the person has too
+                # many groups for the provider to send (an overage), that is reported as a gap below instead.
+                roles_need_groups = any(group for _, group in self._group_roles)
+                if lacks_groups and roles_need_groups and not _has_overage(claims, groups_claim):
                     raise
                 gap = MissingClaims(f"the userinfo endpoint of the provider failed ({error})", is_lasting=False)
             else:
@@ -258,10 +262,12 @@ def check_secure_url(url: object, issuer: str) -> None:
     """
     try:
         parts = urlsplit(url if isinstance(url, str) else "")
-        is_secure = bool(parts.hostname) and (
-            parts.scheme == "https"
-            or (parts.scheme == "http" and is_loopback(parts.hostname or "") and issuer.startswith("http:"))
-        )
+        if not parts.hostname:
+            is_secure = False
+        elif parts.scheme == "http":
+            is_secure = is_loopback(parts.hostname) and issuer.startswith("http:")
+        else:
+            is_secure = parts.scheme == "https"
     except ValueError:
         is_secure = False
     if not is_secure:
@@ -298,6 +304,15 @@ def _merge_userinfo(claims: dict[str, Any], userinfo: dict[str, Any]) -> dict[st
     return {**userinfo, **claims}
 
 
+def _group_names(claim: object) -> tuple[str, ...] | None:
+    """Return the names in the groups claim, which is a list or a single name; None if it is missing or malformed."""
+    if isinstance(claim, str):
+        return (claim,)
+    if isinstance(claim, list):
+        return tuple(group for group in claim if isinstance(group, str))
+    return None
+
+
 def _has_overage(claims: Mapping[str, Any], groups_claim: str) -> bool:
     """Return whether the provider has omitted the groups because there are too many, which Entra ID calls an *overage*.
 
@@ -305,13 +320,13 @@ def _has_overage(claims: Mapping[str, Any], groups_claim: str) -> bool:
     """
     external_claims = claims.get("_claim_names")
     is_external = isinstance(external_claims, dict) and groups_claim in external_claims
-    return groups_claim not in claims and (
-        is_external or (groups_claim == "groups" and claims.get("hasgroups") in (True, "true"))
-    )
+    is_flagged = groups_claim == "groups" and claims.get("hasgroups") in (True, "true")
+    return groups_claim not in claims and (is_external or is_flagged)
 
 
 def _has_verified_email(claims: Mapping[str, Any]) -> bool:
     """Return whether the claims have an email address that the provider has verified."""
+    # The first of these claims that is present decides. Providers spell "true" in several ways.
     flag = next((claims[name] for name in _VERIFIED_CLAIMS if name in claims), False)
     return isinstance(claims.get("email"), str) and flag in (True, "true", "1")
 

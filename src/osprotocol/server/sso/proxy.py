@@ -45,13 +45,11 @@ class AuthenticatingProxy:
         if not name:
             return None
         groups_header = None if self._settings.groups is None else _single_header(connection, self._settings.groups)
-        group_names = (
-            None
-            if groups_header is None
-            else tuple(group.strip() for group in _GROUP_SEPARATOR.split(groups_header) if group.strip())
-        )
+        group_names = None  # unknown, as opposed to no groups
+        if groups_header is not None:
+            group_names = tuple(group.strip() for group in _GROUP_SEPARATOR.split(groups_header) if group.strip())
         # A proxy sends no separate id. So the normalized name is the account's subject, and the name is its address.
-        return Account(ISSUER, identity(name), name, group_names)
+        return Account(issuer=ISSUER, subject=identity(name), address=name, groups=group_names)
 
 
 def comes_from(connection: HTTPConnection, networks: Iterable[ipaddress.IPv4Network | ipaddress.IPv6Network]) -> bool:

@@ -117,6 +117,7 @@ class Hub:
         # Add the subscription before the await below, so that concurrent calls count it against the limits.
         self._subscriptions.add(subscription)
         try:
+            # Only a reader that has yet to start needs the head.
             head = await self.newest_cursor() if self._reader_task is None else 0
         except BaseException:
             self.unsubscribe(subscription)
@@ -191,16 +192,17 @@ class Hub:
 
     def _flush(self) -> None:
         """Publish the pending events. Subscriptions to the same run share a batch, as do those to all runs."""
-        entries, self._pending, self._flush_handle = self._pending, [], None
+        entries = self._pending
+        self._pending = []
+        self._flush_handle = None
         self._flushed_at = monotonic_s()
         entries_by_run = {subscription.run_id: list[EncodedEvent]() for subscription in self._subscriptions}
         for entry in entries:
             if entry.run_id in entries_by_run:
                 entries_by_run[entry.run_id].append(entry)
         # The key None stands for subscriptions to all runs, which get every entry.
-        batch_by_run = {
-            run_id: EventBatch(selected) for run_id, selected in {**entries_by_run, None: entries}.items() if selected
-        }
+        entries_by_run[None] = entries
+        batch_by_run = {run_id: EventBatch(selected) for run_id, selected in entries_by_run.items() if selected}
         for subscription in self._subscriptions:
             if subscription.run_id in batch_by_run:
                 subscription.put(batch_by_run[subscription.run_id])
