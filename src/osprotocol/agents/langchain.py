@@ -156,8 +156,8 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         stream: Stream = False,
     ) -> None:
         super().__init__()
-        # `_policy` is None if the user gave none. `_rules` is always a policy.
-        self._policy, self._rules = policy, ALLOW_ALL if policy is None else policy
+        self._policy = policy
+        self._rules = ALLOW_ALL if policy is None else policy  # The policy in effect, also if the user gave none.
         self._model_settings = model or StepSettings()
         self._tool_settings = tools or {}
         self._agents = frozenset(agents)
@@ -189,7 +189,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     async def awrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], Awaitable[ModelResponse[Any]]]
     ) -> ModelResponse[Any]:
-        # The `Turn` is the state of this invocation of the agent. It learns only here that the agent has `Durable`.
+        # The turn is the state of this invocation of the agent. It learns only here that the agent has `Durable`.
         if (turn := current_turn.get()) is not None:
             turn.register_durable(self, self._streams)
         if workflow_context() is None:
@@ -236,7 +236,13 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         content = None if context is None else [call["name"], call["args"], content_of(request.state["messages"])]
         record = CallRecord() if guards is None else guards.record
         tool_try = _ToolTry(
-            call["name"], request, handler, guards, record, content, partial(self._history, request, content)
+            tool=call["name"],
+            request=request,
+            handler=handler,
+            guards=guards,
+            record=record,
+            content=content,
+            history=partial(self._history, request, content),
         )
         # The agent has no such tool. If the journal has a call of it, a deploy has removed the tool, and the run stops.
         if request.tool is None and not self._must_decide_unknown_tool(call, handler, guards):
@@ -278,7 +284,8 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         if outcome.arguments == arguments:
             return _Permit(request, checked_call)
         edited = request.override(tool_call={**call, "args": outcome.arguments})
-        return _Permit(edited, checked_call, outcome.notice, edit_notice(outcome.by, outcome.arguments))
+        text_notice = edit_notice(outcome.by, outcome.arguments)
+        return _Permit(edited, checked_call, notice=outcome.notice, text_notice=text_notice)
 
     async def _decide_once(self, tool_try: _ToolTry, checked_call: AllowedCall) -> tuple[CallDecision | Result, Any]:
         """Return the result of `_decide_call`, which is reused for further tries with the same tool and arguments.
@@ -331,14 +338,16 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         if guards is not None and handler == guards.execute:
             return False
         # An earlier pass has asked about the call or denied it, and that stands.
-        if guards is not None and any(
-            "ask" in verdict or "deny" in verdict for verdict in guards.record.fields.get("verdicts", {}).values()
-        ):
+        verdicts = {} if guards is None else guards.record.fields.get("verdicts", {})
+        if any("ask" in verdict or "deny" in verdict for verdict in verdicts.values()):
             return True
-        is_held = not isinstance(rule_for(self._rules, call["name"], call["args"]), Allow)
+        if isinstance(rule_for(self._rules, call["name"], call["args"]), Allow):
+            return False
+        if guards is not None:
+            return True
         # Without guards, it is unknown whether there is later middleware. Decide only if a key other than "*" restricts
         # the tool.
-        return is_held and (guards is not None or singles_out(self._rules, call["name"], call["args"]))
+        return singles_out(self._rules, call["name"], call["args"])
 
     def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> CallHistory:
         """Return the journal's records of a call's approval and of its execution with `arguments`.
@@ -346,7 +355,8 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         People are asked in a `ctx.host` whose key is the call's id. The execution is a step, or for an agent another
         `ctx.host`.
         """
-        name, call_id = request.tool_call["name"], request.tool_call["id"]
+        name = request.tool_call["name"]
+        call_id = request.tool_call["id"]
         if name in self._agents:
             return CallHistory(host_records(call_id, content), host_records(f"{name} {call_id}", content))
         step_name = step_name_of(request.runtime.config.get("metadata"), name)
@@ -376,9 +386,9 @@ def _had_policy(tool_try: _ToolTry) -> bool:
 
 def _was_asked_again(tool_try: _ToolTry) -> bool:
     """Old releases only: return whether the journal has a separate approval for this try, as 0.3.0 made them."""
-    return tool_try.record.may_have_own_approval and bool(
-        tool_try.history(tool_try.request.tool_call["args"]).questions
-    )
+    if not tool_try.record.may_have_own_approval:
+        return False
+    return bool(tool_try.history(tool_try.request.tool_call["args"]).questions)
 
 
 def _with_notice(result: Any, call_id: str, notice: str) -> Any:
@@ -410,25 +420,19 @@ async def _decide_call(policy: Policy, tool_try: _ToolTry) -> tuple[CallDecision
     request = tool_try.request
     call = request.tool_call
     args_schema: Any = {"type": "object"} if request.tool is None else request.tool.tool_call_schema
-    name, arguments, is_valid = call["name"], call["args"], True
-    # Old releases only: 0.1 decided about the unconverted arguments, so its journals skip the conversion.
-    if not _needs_no_conversion(args_schema, arguments) and not is_old_journal():
-        try:
-            arguments = args_schema.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True)
-        except ValidationError:
-            is_valid = False  # The tool's own validators may still accept them; `_validation_error_of` finds out.
-    response_id = next(
-        (message.id for message in reversed(request.state["messages"]) if getattr(message, "tool_calls", None)), None
-    )
-    # `current_handover` is set if `run_graph` runs this agent as a node. It supplies the graph's approvers and timeout
-    # as defaults.
-    rule, graph_handover = rule_for(policy, name, arguments), current_handover.get()
+    name = call["name"]
+    arguments, is_valid = _converted_arguments(args_schema, call["args"])
+    rule = rule_for(policy, name, arguments)
+    # There is a handover if `run_graph` runs this agent as a node. It supplies the graph's approvers and timeout as
+    # defaults.
+    if (graph_handover := current_handover.get()) is not None:
+        rule = graph_handover.effective_rule(rule)
     verdict = CallVerdict(
         policy,
         name,
         arguments,
-        rule if graph_handover is None else graph_handover.effective_rule(rule),
-        [response_id, call["id"]],
+        rule,
+        [_last_response_id(request.state["messages"]), call["id"]],
         # Unless approvers have edited the arguments, the step is recorded with the model's unconverted ones.
         lambda approved: tool_try.history(call["args"] if approved == arguments else approved),
         tool_try.record if tool_try.record.is_durable else None,
@@ -449,6 +453,23 @@ async def _decide_call(policy: Policy, tool_try: _ToolTry) -> tuple[CallDecision
     return outcome, arguments
 
 
+def _last_response_id(messages: list[Any]) -> Any:
+    """Return the id of the model's last message with tool calls, or None if there is none."""
+    return next((message.id for message in reversed(messages) if getattr(message, "tool_calls", None)), None)
+
+
+def _converted_arguments(args_schema: Any, arguments: dict[str, Any]) -> tuple[dict[str, Any], bool]:
+    """Return the arguments as the tool will get them, and whether they are valid. Invalid arguments are unchanged."""
+    if _needs_no_conversion(args_schema, arguments):
+        return arguments, True
+    if is_old_journal():  # Release 0.1 decided about the unconverted arguments.
+        return arguments, True
+    try:
+        return args_schema.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True), True
+    except ValidationError:
+        return arguments, False  # The tool's own validators may still accept them; `_validation_error_of` finds out.
+
+
 def _needs_no_conversion(args_schema: Any, arguments: dict[str, Any]) -> bool:
     """Return whether arguments need no conversion. LangChain converts them only if the schema is a pydantic model."""
     if not (isinstance(args_schema, type) and issubclass(args_schema, BaseModel)):
@@ -465,7 +486,8 @@ async def _validation_error_of(request: ToolCallRequest, handler: Handler) -> Re
 
     The call is passed on with a stand-in tool that has the same schema and does nothing, so the real tool does not run.
     """
-    is_valid, tool = False, request.tool
+    tool = request.tool
+    is_valid = False
 
     async def accept(**arguments: Any) -> str:
         nonlocal is_valid

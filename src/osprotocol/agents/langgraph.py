@@ -108,18 +108,18 @@ async def run_graph(
     async def drive() -> Any:
         is_in_run_graph.set(True)  # No reset is needed: `ctx.host` has a context of its own.
         # LangGraph would give the input's messages new random ids in each pass. Use those of the first pass.
-        given = with_input_ids(input, message_keys(graph), "")
+        next_input = with_input_ids(input, message_keys(graph), "")
         if not isinstance(graph.checkpointer, BaseCheckpointSaver):
             # With the durability "sync", LangGraph saves each checkpoint before it runs the next nodes.
-            own = rewritten.copy({"checkpointer": ScratchSaver(lambda value: Copier().copy(value))})
-            return await finish(own, given, {**options, "durability": "sync"})
+            runnable = rewritten.copy({"checkpointer": ScratchSaver(lambda value: Copier().copy(value))})
+            return await finish(runnable, next_input, {**options, "durability": "sync"})
         thread = ThreadSaver(graph.checkpointer, delta_channels_of(graph))
-        own = rewritten.copy({"checkpointer": thread})
+        runnable = rewritten.copy({"checkpointer": thread})
         # `ThreadSaver` keeps new checkpoints in memory. Write them to the user's checkpointer however the graph ends.
         try:
-            output = await finish(own, thread.with_saved_interrupt_ids(given), options)
+            output = await finish(runnable, thread.with_saved_interrupt_ids(next_input), options)
         except asyncio.CancelledError:
-            await save_stopped(own)
+            await save_stopped(runnable)
             raise
         except Exception:
             await thread.save(has_failed=True)
@@ -127,27 +127,30 @@ async def run_graph(
         await thread.save()
         return output
 
-    # Invoke `own`, the graph's copy with its checkpointer, until it ends or a person rejects a breakpoint. `given` is
-    # the input of the next invocation.
-    async def finish(own: Pregel[Any, Any, Any, Any], given: Any, options: dict[str, Any]) -> Any:
-        call_config, rounds = _checkpoint_config(config), 0
+    # Invoke `runnable`, the graph's copy with its checkpointer, until it ends or a person rejects a breakpoint.
+    async def finish(runnable: Pregel[Any, Any, Any, Any], next_input: Any, options: dict[str, Any]) -> Any:
+        call_config = _checkpoint_config(config)
+        rounds = 0
         while True:
-            output = await own.ainvoke(given, call_config, **options)
+            output = await runnable.ainvoke(next_input, call_config, **options)
             # The user's `checkpoint_id` applies only to the first invocation. Later ones resume from the newest
             # checkpoint.
-            call_config, rounds = _checkpoint_config(config, without="checkpoint_id"), rounds + 1
+            call_config = _checkpoint_config(config, without="checkpoint_id")
+            rounds += 1
             if interrupts := _interrupts_in(output):
                 # Sort by where each interrupt was raised, so that every pass asks in the same order.
                 ordered_interrupts = sorted(
                     ((run.location_by_interrupt_id.get(interrupt.id, ""), interrupt) for interrupt in interrupts),
                     key=lambda pair: pair[0],
                 )
-                given = Command(resume=await ask_for_answers(ordered_interrupts, rounds, None, rules))
-            elif has_breakpoints and (next_nodes := await _next_nodes(own, call_config)):
-                if not (await ctx.wait_for_approval(f"Continue with {', '.join(next_nodes)}?", config=rules)).approved:
+                answers = await ask_for_answers(ordered_interrupts, rounds, content=None, rules=rules)
+                next_input = Command(resume=answers)
+            elif has_breakpoints and (next_nodes := await _next_nodes(runnable, call_config)):
+                approval = await ctx.wait_for_approval(f"Continue with {', '.join(next_nodes)}?", config=rules)
+                if not approval.approved:
                     return output
                 # With None as its input, LangGraph continues after the breakpoint.
-                given = None
+                next_input = None
             else:
                 return output
 

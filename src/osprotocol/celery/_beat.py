@@ -52,14 +52,29 @@ def rule_of(schedule: Any) -> str | timedelta | None:
     if getattr(schedule, "nowfun", None) is not None:
         return None
     if type(schedule) is schedules.schedule:
-        return None if schedule.relative or schedule.seconds % 1 else schedule.run_every or None
-    if type(schedule) is not schedules.crontab or schedule.app.conf.beat_cron_starting_deadline is not None:
+        has_fraction_of_second = schedule.seconds % 1
+        if schedule.relative or has_fraction_of_second:
+            return None
+        return schedule.run_every or None  # An interval of zero has no rule either.
+    if type(schedule) is schedules.crontab and schedule.app.conf.beat_cron_starting_deadline is None:
+        return _cron_expression(schedule)
+    return None
+
+
+def _cron_expression(crontab: Any) -> str | None:
+    """Return the cron expression for Celery's `crontab`, or None if cron would mean other times."""
+    minute = _cron_field(sorted(crontab.minute), size=60)
+    hour = _cron_field(sorted(crontab.hour), size=24)
+    day = _cron_field(sorted(crontab.day_of_month), size=31)
+    month = _cron_field(sorted(crontab.month_of_year), size=12)
+    weekday = _cron_field(sorted(crontab.day_of_week), size=7)
+    # If both the day of the month and the weekday are restricted, Celery needs both to match, but cron only one.
+    if day != "*" and weekday != "*":
         return None
-    fields = schedule.minute, schedule.hour, schedule.day_of_month, schedule.month_of_year, schedule.day_of_week
-    cron_fields = [_cron_field(sorted(values), size) for values, size in zip(fields, (60, 24, 31, 12, 7), strict=True)]
-    # If both the day of the month and the weekday are restricted, Celery needs both to match, but cron only one. The
-    # zone must also have an IANA name, which a `ZoneInfo` has in `key`.
-    return " ".join(cron_fields) if "*" in (cron_fields[2], cron_fields[4]) and hasattr(schedule.tz, "key") else None
+    # The zone must have an IANA name, which a `ZoneInfo` has in `key`.
+    if not hasattr(crontab.tz, "key"):
+        return None
+    return f"{minute} {hour} {day} {month} {weekday}"
 
 
 def _cron_field(values: list[int], size: int) -> str:
@@ -67,8 +82,10 @@ def _cron_field(values: list[int], size: int) -> str:
 
     `size` is the number of possible values of the field.
     """
-    if len(values) > 2 and values == list(range(0, size, values[1])) and values[1] > 1:
-        return f"*/{values[1]}"
+    if len(values) > 2:
+        stride = values[1]  # This is the distance between the values, if they begin at 0 and are evenly spaced.
+        if stride > 1 and values == list(range(0, size, stride)):
+            return f"*/{stride}"
     return "*" if len(values) == size else ",".join(map(str, values))
 
 
@@ -234,21 +251,25 @@ class Beat:
             # The argument is `is_due`: the first run sends nothing.
             await client.start(send.with_options(key=_FIRST_RUN_KEY), False)
             return 0
-        if runs[0].ended_at is None:
-            # The newest run has not ended. Check again soon, and sooner if it is already executing.
-            return 0.1 if runs[0].started_at else 1
-        last_due_at = runs[0].created_at.astimezone(entry.app.timezone)
+        newest = runs[0]
+        if newest.ended_at is None:
+            # Check again soon, and sooner if the run is already executing.
+            return 0.1 if newest.started_at else 1
+        last_due_at = newest.created_at.astimezone(entry.app.timezone)
+
         # As in Celery, `is_due` is not called again before the delay that it last returned has passed. Some schedules
         # rely on that.
-        if (
-            wait_s := float(runs[0].labels.get(_WAIT_LABEL, 0)) - (entry.app.now() - runs[0].created_at).total_seconds()
-        ) > 0:
-            return wait_s
+        delay_s = float(newest.labels.get(_WAIT_LABEL, 0))
+        elapsed_s: float = (entry.app.now() - newest.created_at).total_seconds()
+        if delay_s > elapsed_s:
+            return delay_s - elapsed_s
+
         is_due, next_check_s = await _in_thread(lambda: entry.schedule.is_due(last_due_at))
-        wait_s = float(min(next_check_s or self._scheduler.max_interval, self._scheduler.max_interval))
+        max_wait_s = self._scheduler.max_interval
+        wait_s = float(min(next_check_s or max_wait_s, max_wait_s))
         if is_due:  # All workers derive the same key from the newest run, so only one new run starts.
             labels = {_WAIT_LABEL: f"{wait_s:g}", _LAST_DUE_LABEL: f"{last_due_at.timestamp():.3f}"}
-            await client.start(send.with_options(key=f"after {runs[0].id}", labels=labels))
+            await client.start(send.with_options(key=f"after {newest.id}", labels=labels))
             await client.prune(older_than=_RUN_RETENTION, workflow=send.name)
         return wait_s
 

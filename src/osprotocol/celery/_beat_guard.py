@@ -44,6 +44,7 @@ def guard_beat() -> None:
     # When beat prints no banner, as with --quiet, it loads the transport only after it has sent `beat_init`. The
     # garbage collector is then the only way to find the running `Service`: every instance refers to its class.
     for service in gc.get_referrers(Service, *Service.__subclasses__()):
+        # `isinstance` would evaluate lazy proxies. A service has `scheduler` in its dict once that has been created.
         if issubclass(type(service), Service) and "scheduler" in vars(service):
             _install_guard(service)
 
@@ -96,7 +97,10 @@ class _SchedulerGuard:
         return entry.name not in self._declared or not self._is_left_to_workers(entry)
 
     def _is_left_to_workers(self, entry: Any) -> bool:
-        """Return whether the workers send this due occurrence of a declared entry, so that beat must skip it."""
+        """Return whether the workers send this due occurrence of a declared entry, so that beat must skip it.
+
+        A subclass may also log here, and pause or resume the workers' schedule.
+        """
         raise NotImplementedError
 
 

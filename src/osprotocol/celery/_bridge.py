@@ -44,6 +44,7 @@ from osprotocol.errors import EngineError, InvalidOptionError, RunNotFoundError
 _log = logging.getLogger("osprotocol")
 _MIN_POLL_INTERVAL_S = 0.5
 """The shortest interval between two regular reads of a `RunPoller`."""
+_MAX_POLL_INTERVAL_S = 10
 _OVERLAP = timedelta(seconds=30)
 """How far each read reaches back before the previous read, to allow for late commits and clocks that differ."""
 _UNFINISHED = ("pending", "in-progress", "awaiting")
@@ -91,7 +92,7 @@ class RunPoller:
         """The IDs of the handled runs that the next read may return again."""
         self._lock = asyncio.Lock()
         self._read_at = -inf
-        """The monotonic time at which the last completed read began."""
+        """The monotonic time at which the last completed read began, or minus infinity before the first."""
 
     async def read(self, client: Client) -> float:
         """Handle all new runs, and return the seconds until the next read."""
@@ -100,22 +101,26 @@ class RunPoller:
             self._seen_ids = await self._read(client, stops_at_seen=False)
             self._window_start = now - _OVERLAP
         # Wait ten times as long as the read took, so that a slow database is polled less often.
-        return min(max(_MIN_POLL_INTERVAL_S, 10 * (time.monotonic() - self._read_at)), 10)
+        duration_s = time.monotonic() - self._read_at
+        return min(max(_MIN_POLL_INTERVAL_S, 10 * duration_s), _MAX_POLL_INTERVAL_S)
 
     async def catch_up(self, client: Client) -> None:
         """Handle the newest runs, unless a read began within the last `MAX_REVOCATION_LAG_S` seconds.
 
         This is called before each task, so it saves time by stopping at the first run that was already handled.
         """
-        if self._read_at < (fresh_since := time.monotonic() - MAX_REVOCATION_LAG_S):
+        fresh_since = time.monotonic() - MAX_REVOCATION_LAG_S
+        if self._read_at < fresh_since:
             async with self._lock:
                 # Check again, since another caller may have read while this one waited for the lock.
                 if self._read_at < fresh_since:
-                    await self._read(client, stops_at_seen=self._read_at > -inf)
+                    has_read_before = self._read_at > -inf
+                    await self._read(client, stops_at_seen=has_read_before)
 
     async def _read(self, client: Client, *, stops_at_seen: bool) -> set[str]:
         """Handle the unseen runs, newest first, and return the IDs of all runs that were listed."""
-        began_at, listed_ids = time.monotonic(), set()
+        began_at = time.monotonic()
+        listed_ids = set()
         filters: dict[str, Any] = {**self._filters, self._time_filter: self._window_start}
         async for run in client.runs(**filters):
             listed_ids.add(run.id)
@@ -161,8 +166,10 @@ class Bridge:
     async def prepare(self) -> None:
         """Wait until Celery's worker is ready, and define its tasks. Call this before the client connects."""
         ready = await self.celery.wait_until_ready()
-        self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), BRIDGE_QUEUE]
-        self._can_prefetch, self.description = ready.is_prefork, ready.description
+        self.pool_size = ready.pool_size
+        self.queues = [*map(name_for, ready.queues), BRIDGE_QUEUE]
+        self.description = ready.description
+        self._can_prefetch = ready.is_prefork
         self._jobs: list[asyncio.Task[None]] = []
         self._client: asyncio.Future[Client] = asyncio.Future()
         self._revocations = RunPoller(
@@ -195,8 +202,9 @@ class Bridge:
         """
         if self._can_prefetch:
             self._tasks.prefetch = Prefetch(self.pool_size, resize)
-        pulse = self.celery.heartbeat
-        pulse.on_change = lambda: resize(0 if pulse.is_silent() else self.pool_size)
+        heartbeat = self.celery.heartbeat
+        # Take no tasks while Celery's worker sends no heartbeats.
+        heartbeat.on_change = lambda: resize(0 if heartbeat.is_silent() else self.pool_size)
         self.celery.send("announce_ready")
         self._client.set_result(client)
         cancels = RunPoller(self._on_cancel, "ended_after", _CANCEL_RETENTION, status="cancelled")
@@ -205,7 +213,7 @@ class Bridge:
             partial(self._beat.poll_custom_entry, entry=entry, send=send) for entry, send in self._beat.custom_entries
         ]
         self._jobs = [asyncio.create_task(_repeat(partial(job, client))) for job in jobs]
-        self._jobs.append(asyncio.create_task(_repeat(pulse.check)))
+        self._jobs.append(asyncio.create_task(_repeat(heartbeat.check)))
 
     async def aclose(self) -> None:
         """Stop the background jobs and Celery's worker. Call this after the client has closed."""
@@ -236,15 +244,12 @@ class Bridge:
 
     async def _on_cancel(self, run: RunSnapshot) -> None:
         """Start the task that notifies Celery of a cancelled run. All workers use the same key, so it runs once."""
-        # Announce only Celery tasks in this worker's queues. Celery already knows of a cancel that it has caused, and a
-        # run with a successor continues in that other run.
-        if (
-            TASK_ID_LABEL in run.labels
-            and run.queue in self.queues
-            and run.cancelled_by != BY_CELERY
-            and not run.successor
-        ):
-            await (await self._connected()).start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
+        is_our_task = TASK_ID_LABEL in run.labels and run.queue in self.queues
+        # Celery already knows of a cancel that it has caused, and a run with a successor continues in that other run.
+        if not is_our_task or run.cancelled_by == BY_CELERY or run.successor:
+            return
+        client = await self._connected()
+        await client.start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
 
     async def _clean_up(self, client: Client) -> float:
         """Adopt the tasks that no worker knows, and delete removed periodic tasks.
@@ -260,7 +265,7 @@ class Bridge:
             if any(TASK_ID_LABEL in run.labels and run.queue in self.queues for run in runs):
                 self._tasks.define(name)
         await self._beat.delete_removed(client, [count.workflow for count in counts])
-        # Spend about one percent of the time on these queries.
+        # Spend about one percent of the time on these queries, but wait between 2 and 60 seconds.
         return min(max(2, 100 * (time.monotonic() - began_at)), 60)
 
 

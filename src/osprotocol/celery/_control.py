@@ -51,8 +51,13 @@ def execute_command(channel: Any, command: dict[str, Any]) -> list[dict[str, Any
             f"osprotocol.celery does not support the remote control command {method!r}, only revoke, ping, "
             f"{', '.join(INSPECTIONS)}; use 'osp workers', 'osp list' or the console"
         )
-    nodes = map(node_name_of, _addressed_workers(command)) if command.get("reply_to") else []
-    return [{node: {"ok": "pong" if method == "ping" else _revocation_reply(**command["arguments"])}} for node in nodes]
+    if not command.get("reply_to"):
+        return []
+    replies = []
+    for worker in _addressed_workers(command):
+        text = "pong" if method == "ping" else _revocation_reply(**command["arguments"])
+        replies.append({node_name_of(worker): {"ok": text}})
+    return replies
 
 
 def _revocation_reply(task_id: Any = None, headers: Any = None, terminate: bool = False, **_: Any) -> str:
@@ -76,12 +81,15 @@ def _revoke(command: dict[str, Any]) -> None:
     """Store a revocation for all workers to read, and cancel the runs that no worker has taken."""
     from celery.worker.state import REVOKE_EXPIRES
 
-    client, command_json = blocking(detached=True), json.dumps(command | {"reply_to": None})
+    client = blocking(detached=True)
+    command_json = json.dumps(command | {"reply_to": None})
     revocation = stub_workflow(REVOKE_WORKFLOW, REVOKE_EXPIRES).with_options(queue=BRIDGE_QUEUE)
     # The arguments are `args`, `kwargs` and `message`, as for a task. The first two are only shown to people.
     client.start(revocation, "", storable_text(command["arguments"])[:1_024], command_json)
-    have_ended = [_cancel_waiting(client, task_id) for task_id in maybe_list(command["arguments"].get("task_id")) or ()]
-    if not (have_ended and all(have_ended)):
+    # A revocation by stamped headers names no task ids.
+    task_ids = maybe_list(command["arguments"].get("task_id")) or ()
+    have_ended = [_cancel_waiting(client, task_id) for task_id in task_ids]
+    if not have_ended or not all(have_ended):
         # A worker may be about to begin one of the tasks. After this wait, every worker reads the revocation before it
         # begins a task.
         time.sleep(MAX_REVOCATION_LAG_S)

@@ -54,7 +54,7 @@ def inspect(channel: Any, method: str, arguments: dict[str, Any], workers: list[
     for worker in workers:
         if worker.id in records:  # A worker that has just ended has no record.
             merged = answer_by_node.setdefault(node_name_of(worker), [])
-            merged += [item for item in answerer_by_method[method](worker) if item not in merged]
+            merged += [entry for entry in answerer_by_method[method](worker) if entry not in merged]
     return [{node: answer} for node, answer in answer_by_node.items()]
 
 

@@ -3,9 +3,16 @@
 The step, `deliver`, hands the run's message to Celery's worker (`_process.py`) and returns the outcome of that
 delivery. Some outcomes are not final, such as a busy pool or a rate limit, so `_until_settled` repeats the step.
 
-An outcome is a dict with a `state`: one of Celery's, or one from `_messages.py`. This module adds `run` (the run that
-produced it), `number` (which repetition it causes), `value` (a person's result for a skipped task) and the keys of
-`Throttle.postpone`. Outcomes are stored in the journal, so these keys must not change.
+An outcome is a dict. Outcomes are stored in the journal, so their keys must not change:
+
+    state               always: one of Celery's task states, or one from `_messages.py`
+    text                the task's result, or the text of its error, if there is any
+    error, traceback    for `FAILURE`: the exception's class name, and its traceback if there is one
+    booked, turn        for `THROTTLED`: when the task booked its turn, and the time of that turn; see `Throttle`
+    seconds             for `THROTTLED`: how long the run sleeps before it repeats the step
+    value               for `SKIPPED`: the result that a person has supplied
+    run                 except for `SKIPPED`: the id of the run whose step produced the outcome
+    number              once the outcome is passed to the next step: which repetition that is, from 1
 """
 
 from __future__ import annotations
@@ -36,6 +43,7 @@ _EVENTS_AT_FIRST_CLAIM = 2
 """The number of events of a run that was started and then claimed once."""
 _REQUEUE_BACKOFF_S = 0.1
 """How much longer a requeued message waits with each repetition."""
+_MAX_REQUEUE_DELAY_S = 60
 _SHORT_WAIT_S = 0.25
 """A task whose turn is at most this far away goes to Celery at once, and waits there."""
 _FIRST_SLEEP_S = 5
@@ -62,22 +70,35 @@ class Throttle:
     def postpone(self, now: float, previous: Outcome) -> Outcome | None:
         """Return None if a task may go to Celery now, or else a `THROTTLED` outcome with its turn.
 
-        The outcome has the keys `booked` (when the turn was booked), `turn` and `seconds` (how long to sleep).
-        `previous` is the outcome of the same run's previous step, or empty. A task wakes before a distant turn, at
-        doubling intervals, in case a newer worker can offer an earlier turn.
+        This also reserves the task's place: its share of the rate if it may go, and otherwise its turn. `previous` is
+        the outcome of the same run's previous step, or empty.
         """
-        booked_at, turn = previous.get("booked", now), previous.get("turn", now)
+        soon = now + _SHORT_WAIT_S
+        booked_at = previous.get("booked", now)
+        # A turn that another worker has booked does not count here.
         has_turn = "turn" in previous and booked_at >= self._created_at
-        # A task whose booked turn is still far away keeps that turn. Any other task begins or books a new turn.
-        if not has_turn or turn <= now + _SHORT_WAIT_S:
-            booked_at, turn = now, max(now, self._free_at, self._booked_until)
-            # A task whose turn has come waits only for the rate limit. A new task also waits for all booked turns.
-            if (self._free_at if has_turn else turn) <= now + _SHORT_WAIT_S:
-                self._free_at = max(now, self._free_at) + self._interval_s
-                return None
-            self._booked_until = turn + self._interval_s
-        seconds = min(turn - now, max(_FIRST_SLEEP_S, now - booked_at))
-        return {"state": THROTTLED, "booked": booked_at, "turn": turn, "seconds": seconds}
+        if has_turn and previous["turn"] > soon:
+            return _throttled(now, booked_at=booked_at, turn=previous["turn"])
+
+        first_free_turn = max(now, self._free_at, self._booked_until)
+        # A task whose turn has come waits only for the rate limit. A new task also waits for all booked turns.
+        may_begin_at = self._free_at if has_turn else first_free_turn
+        if may_begin_at <= soon:
+            self._free_at = max(now, self._free_at) + self._interval_s
+            return None
+
+        self._booked_until = first_free_turn + self._interval_s
+        return _throttled(now, booked_at=now, turn=first_free_turn)
+
+
+def _throttled(now: float, *, booked_at: float, turn: float) -> Outcome:
+    """Return the outcome of a task that must wait for its turn.
+
+    The task wakes before a distant turn, in case a newer worker can offer an earlier one. It sleeps as long as it has
+    waited so far, so it wakes 5, 10, 20 and 40 seconds after the booking, and so on.
+    """
+    longest_sleep_s = max(_FIRST_SLEEP_S, now - booked_at)
+    return {"state": THROTTLED, "booked": booked_at, "turn": turn, "seconds": min(turn - now, longest_sleep_s)}
 
 
 class BridgeTasks:
@@ -121,14 +142,18 @@ class BridgeTasks:
         The result is text that begins with `_COMPLETED_PREFIX` if it completes the run, and otherwise the outcome.
         Celery's `RETRY` completes the run too, because a retry is a new message and so a new run.
         """
-        run_id, is_skipped = current_step().run_id, previous.get("state") == SKIPPED
-        if throttle and not is_skipped and (postponed := throttle.postpone(time.time(), previous)):
-            return postponed | {"run": run_id}
+        run_id = current_step().run_id
+        is_skipped = previous.get("state") == SKIPPED
+        if throttle and not is_skipped:
+            postponed = throttle.postpone(time.time(), previous)
+            if postponed is not None:
+                return postponed | {"run": run_id}
         client = await self._catch_up()
         if is_skipped:
             outcome = await self._celery.call("skip", message, previous["value"])
         else:
-            is_redelivered = previous.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
+            was_requeued = previous.get("state") == REQUEUED
+            is_redelivered = was_requeued or (acks_late and await _has_lost_worker(client, run_id))
             outcome = await self._celery.call("deliver", message, is_redelivered)
         if outcome["state"] == INTERRUPTED:  # A step that raises during a shutdown is left to the next worker.
             raise WorkerLostError(outcome["text"])
@@ -139,6 +164,7 @@ class BridgeTasks:
             with suppress(InvalidTransitionError, EngineError):
                 await (await client.get(run_id)).cancel(outcome["text"], by=BY_CELERY)
         if outcome["state"] in (states.SUCCESS, states.RETRY, states.IGNORED):
+            # Such an outcome has only its state and perhaps a text, in this order.
             return _COMPLETED_PREFIX + ": ".join(outcome.values())
         return outcome | {"run": run_id}
 
@@ -152,6 +178,8 @@ This is a global because the variables of a closure would count as arguments of 
 
 def deliver(args: str, kwargs: str, message: Hidden, *, after: Outcome | None = None) -> Any:
     """A Celery task. Send it with Celery."""
+    # The docstring above is the task's description for users. `args` and `kwargs` only show the call to people, and
+    # `after` is the outcome of the previous step.
     # This function is deliberately not `async`, although it returns a coroutine. A sync step needs one of the worker's
     # thread slots, and keeps the slot until the coroutine has ended.
     return _deliveries[current_step().name](message, after or {})
@@ -163,7 +191,9 @@ def is_not_logged_by_celery(record: logging.LogRecord) -> bool:
     `_bridge.py` installs this as a filter of this library's logger.
     """
     fields = vars(record)
-    return not (fields.get("workflow") in _deliveries and fields.get("error_type") and fields.get("step") is None)
+    is_about_celery_task = fields.get("workflow") in _deliveries
+    is_about_failed_run = fields.get("error_type") and fields.get("step") is None
+    return not (is_about_celery_task and is_about_failed_run)
 
 
 async def _has_lost_worker(client: Client, run_id: str) -> bool:
@@ -178,9 +208,14 @@ async def _has_lost_worker(client: Client, run_id: str) -> bool:
             return False
         claims = 0  # Counts the claims since the last completed step.
         async for event in run.events():
-            claims = 0 if event.type == "step.completed" else claims + (event.type == "run.claimed")
-            if claims > 1 or event.number >= last_event_number:
-                return claims > 1
+            if event.type == "step.completed":
+                claims = 0
+            elif event.type == "run.claimed":
+                claims += 1
+            if claims > 1:
+                return True
+            if event.number >= last_event_number:
+                return False
     return True
 
 
@@ -198,21 +233,32 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
         for number in itertools.count(1):
             if isinstance(outcome, str) and outcome.startswith(_COMPLETED_PREFIX):
                 return outcome.removeprefix(_COMPLETED_PREFIX)
-            if not (isinstance(outcome, dict) and {"state", "run"} <= outcome.keys()):
+            if not _is_outcome(outcome):
                 # The step did not return this value: a person has skipped the step and supplied it.
                 outcome = {"state": SKIPPED, "value": outcome}
             elif outcome["state"] in (REQUEUED, THROTTLED):
-                await ctx.sleep(outcome.get("seconds", min(number * _REQUEUE_BACKOFF_S, 60)))
-            # The outcome is final, unless the pool was busy or this run has inherited the outcome from the run that it
-            # retries.
-            elif outcome["state"] != BUSY and outcome["run"] == ctx.id:
+                requeue_delay_s = min(number * _REQUEUE_BACKOFF_S, _MAX_REQUEUE_DELAY_S)
+                await ctx.sleep(outcome.get("seconds", requeue_delay_s))
+            elif _is_final(outcome, ctx.id):
                 break
-            outcome = await run_step(ctx, *args, **kwargs | {"after": outcome | {"number": number}})
+            previous = outcome | {"number": number}
+            outcome = await run_step(ctx, *args, **kwargs | {"after": previous})
         if outcome["state"] == states.FAILURE:
             _raise_task_error(outcome)
         return outcome
 
     return run
+
+
+def _is_outcome(step_result: Any) -> bool:
+    return isinstance(step_result, dict) and "state" in step_result and "run" in step_result
+
+
+def _is_final(outcome: Outcome, run_id: str) -> bool:
+    """Return whether an outcome that needs no sleep ends the run. Otherwise the step is repeated at once."""
+    # A retry of a run replays the outcome of the failed run, and must deliver the message again.
+    is_inherited = outcome["run"] != run_id
+    return outcome["state"] != BUSY and not is_inherited
 
 
 def _raise_task_error(outcome: Outcome) -> None:

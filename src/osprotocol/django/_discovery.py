@@ -38,12 +38,9 @@ def discover() -> None:
     hooks.import_deferred = _import_deferred
     checks.register(_check_imports)
     for app in apps.get_app_configs():
-        for name in (
-            f"{app.name}.{submodule}"
-            for submodule in ("workflows", "tasks")
-            if module_has_submodule(app.module, submodule)
-        ):
-            _try_import(name)
+        for submodule in ("workflows", "tasks"):
+            if module_has_submodule(app.module, submodule):
+                _try_import(f"{app.name}.{submodule}")
     _define_django_tasks()
 
 
@@ -104,14 +101,11 @@ def _try_import(name: str) -> Exception | None:
         }
         project_prefix = f"{name.partition('.')[0]}."
         # Of the modules that were imported successfully on the way, consider only the project's own, and no libraries.
-        _discard_dependents(
-            discarded,
-            {
-                new_module
-                for new_module in set(sys.modules) - modules_before
-                if new_module.startswith(project_prefix) or not is_installed(new_module)
-            },
-        )
+        new_modules = set(sys.modules) - modules_before
+        own_modules = {
+            module for module in new_modules if module.startswith(project_prefix) or not is_installed(module)
+        }
+        _discard_dependents(discarded, own_modules)
         hooks.forget_hooks_of(discarded)
         _disconnect_receivers(discarded)
         _deferred.setdefault(name, discarded)
@@ -126,10 +120,12 @@ def _discard_dependents(discarded: dict[str, dict[str, Any]], candidates: set[st
     import will define anew.
     """
     for name in candidates - discarded.keys():
-        module_globals, (package, _, short_name) = getattr(sys.modules.get(name), "__dict__", {}), name.rpartition(".")
+        module_globals = getattr(sys.modules.get(name), "__dict__", {})
+        package, _, short_name = name.rpartition(".")
         if package in discarded or any(_module_of(value) in discarded for value in module_globals.values()):
             discarded[name] = module_globals
             sys.modules.pop(name, None)
+            # An import also makes the module an attribute of its package.
             getattr(sys.modules.get(package), "__dict__", {}).pop(short_name, None)
             # Start over, because modules that were already checked may depend on this one.
             _discard_dependents(discarded, candidates)

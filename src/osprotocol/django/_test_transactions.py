@@ -30,8 +30,12 @@ def can_ask_server(connection: Any) -> bool:
 class AtomicTransaction(AfterCommit):
     """Tracks whether the open ``atomic()`` blocks of a connection commit, by being their ``on_commit`` callback.
 
-    This works without this library's Django app. The class extends `AfterCommit` only so that the code which looks for
-    that class treats it as a start. It has no runs of its own, so `input_by_id` is empty.
+    The test client creates one when a run is started, and then polls `status`. This works without this library's Django
+    app.
+
+    The class extends `AfterCommit` only to pass two ``isinstance`` checks in `transactions.py`: `_register_on_commit`
+    keeps it ahead of the application's callbacks, and `_check_deferred_keys` reads its `input_by_id`. It has no runs of
+    its own, so it does not call the constructor of `AfterCommit`, and `input_by_id` is empty.
 
     Attributes:
         identity: the connection, by which the test client tells transactions apart.
@@ -48,6 +52,7 @@ class AtomicTransaction(AfterCommit):
         if _needs_manual_commit(self._connection):
             problem = "has autocommit off, so the test client cannot tell whether it commits; use atomic() instead"
             raise InvalidOptionError("RunOptions.connection", problem)
+        # Outside any block, every statement commits at once, so there is nothing to wait for.
         self._is_committed = not open_blocks(self._connection)
         if not self._is_committed:
             _register_on_commit(self._connection, self)
@@ -61,6 +66,7 @@ class AtomicTransaction(AfterCommit):
 
         Django does not report a rollback, but it removes the callbacks of the blocks that were rolled back.
         """
+        # The connection's thread may commit meanwhile, so copy the list, and read `_is_committed` only afterward.
         is_registered = any(callback is self for _, callback, _ in list(self._connection.run_on_commit))
         if self._is_committed:
             return "committed"

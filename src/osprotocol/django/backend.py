@@ -69,7 +69,9 @@ class Backend(tasks_api.BaseTaskBackend):
         setting_path = f"TASKS[{alias!r}]"
         if not apps.is_installed("osprotocol.django"):
             raise ImproperlyConfigured(f"{setting_path} needs 'osprotocol.django' in INSTALLED_APPS")
-        if unknown := [*(name for name in params if name not in _ALLOWED_SETTINGS), *params.get("OPTIONS", ())]:
+        unknown = [name for name in params if name not in _ALLOWED_SETTINGS]
+        unknown += params.get("OPTIONS", ())
+        if unknown:
             raise ImproperlyConfigured(f"{setting_path} has no option {unknown[0]!r}; it takes only BACKEND and QUEUES")
         if isinstance(params.get("QUEUES"), str):
             raise ImproperlyConfigured(f"{setting_path}['QUEUES'] must be a list of names")
@@ -116,10 +118,10 @@ class Backend(tasks_api.BaseTaskBackend):
     def _workflow_of(self, task: Any) -> Workflow[..., Any]:
         return find_workflow(self.define(_declared_task(task)))
 
-    def enqueue(self, task: Any, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
-        """Start the task's run. In ``atomic()``, it starts with the commit."""
-        self.validate_task(task)
-        workflow, start_at = self._workflow_of(task), task.run_after
+    def _workflow_with_options(self, task: Any) -> Workflow[..., Any]:
+        """Return a task's workflow with the options of ``using()``. `_enqueued_task` reads the labels back."""
+        workflow = self._workflow_of(task)
+        start_at = task.run_after
         if start_at is not None and timezone.is_naive(start_at):
             start_at = timezone.make_aware(start_at, timezone.get_default_timezone())
         is_declared_backend = self.alias == _task_by_workflow[workflow.name].backend
@@ -133,6 +135,12 @@ class Backend(tasks_api.BaseTaskBackend):
             labels = {**workflow.run_options.labels, _PRIORITY_LABEL: str(int(task.priority))}
             options = replace(workflow.run_options, head_start_ms=int(task.priority) * _HEAD_START_PER_PRIORITY_MS)
             workflow = workflow.with_options(options, labels=labels)
+        return workflow
+
+    def enqueue(self, task: Any, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
+        """Start the task's run. In ``atomic()``, it starts with the commit."""
+        self.validate_task(task)
+        workflow = self._workflow_with_options(task)
         args, kwargs = _as_json(args), _as_json(kwargs)
         run = osprotocol.blocking().start(workflow, args, kwargs)
         result = task_results.new_result(task, run.id, args, kwargs, timezone.now())
@@ -169,6 +177,7 @@ class Backend(tasks_api.BaseTaskBackend):
             events.append(event)
             if event.number >= snapshot.event:
                 break
+        # The first event has the run's input, or for a large input a reference to it.
         run_input = events[0].data["input"] if events[0].large is None else run.read_value(events[0].large)
         value = run.result() if snapshot.status is RunStatus.COMPLETED else None
         task = _enqueued_task(snapshot.workflow, snapshot.labels)
@@ -295,7 +304,10 @@ def define_imported_tasks() -> None:
     """
     modules = [sys.modules.get(f"{app.name}.tasks") for app in apps.get_app_configs()]
     members = [member for module in modules if module is not None for member in vars(module).values()]
-    for backend in (tasks_api.backends[alias] for alias in tasks_api.backends):
-        for member in members if isinstance(backend, Backend) else ():
+    for alias in tasks_api.backends:
+        backend = tasks_api.backends[alias]
+        if not isinstance(backend, Backend):
+            continue
+        for member in members:
             if package_of_task(member):
                 backend.define(_declared_task(member))

@@ -65,8 +65,10 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
 def check_deployment(**_: Any) -> list[checks.CheckMessage]:
     """Warn if the web server and the worker could use different files, depending on where they are started."""
     address = os.environ.get("OSP_URL", "")
-    if address and ((path := _file_of(address)) is None or path.is_absolute()):
-        return []
+    if address:
+        path = _file_of(address)
+        if path is None or path.is_absolute():
+            return []
     hint = 'Set OSP_URL to a URL or an absolute path, such as BASE_DIR / "runs.db".'
     return [checks.Warning("The database of the runs depends on the working directory.", hint, id="osprotocol.W001")]
 
@@ -77,14 +79,22 @@ def _check_sqlite(**_: Any) -> list[checks.CheckMessage]:
     In SQLite's default transaction mode, a transaction that has read and then writes fails at once if another one is
     writing.
     """
+    if getattr(settings, "OSP_THREADS", None) is not None:
+        return []  # The project has chosen how many tasks run at once.
     hint = "Set OSP_THREADS = 1. Or set 'transaction_mode': 'IMMEDIATE' in its OPTIONS, if tasks may run concurrently."
     return [
         checks.Warning(f"Concurrent tasks can fail with 'database is locked' in {alias!r}.", hint, id="osprotocol.W002")
         for alias, database in settings.DATABASES.items()
-        if database.get("ENGINE", "").endswith(("sqlite3", "spatialite"))
-        and str(database.get("OPTIONS", {}).get("transaction_mode")).upper() not in ("IMMEDIATE", "EXCLUSIVE")
-        and getattr(settings, "OSP_THREADS", None) is None
+        if _locks_late(database)
     ]
+
+
+def _locks_late(database: dict[str, Any]) -> bool:
+    """Return whether a database is SQLite, and its transactions take the write lock only at their first write."""
+    if not database.get("ENGINE", "").endswith(("sqlite3", "spatialite")):
+        return False
+    mode = str(database.get("OPTIONS", {}).get("transaction_mode")).upper()
+    return mode not in ("IMMEDIATE", "EXCLUSIVE")
 
 
 def _unknown_names() -> Iterator[str]:
@@ -92,8 +102,9 @@ def _unknown_names() -> Iterator[str]:
     for name in dir(settings):
         # Also catch transposed letters, as in OPS_URL.
         is_swapped = sorted(name) == sorted("OSP_URL") and not hasattr(settings, "OSP_URL")
-        if name not in _SETTING_NAMES and (is_swapped or name == "OSP" or name.startswith(("OSP_", "OSPROTOCOL"))):
-            close = difflib.get_close_matches(name.replace("OSPROTOCOL", "OSP"), _SETTING_NAMES, 1, 0.75)
+        has_our_prefix = name == "OSP" or name.startswith(("OSP_", "OSPROTOCOL"))
+        if name not in _SETTING_NAMES and (is_swapped or has_our_prefix):
+            close = difflib.get_close_matches(name.replace("OSPROTOCOL", "OSP"), _SETTING_NAMES, n=1, cutoff=0.75)
             advice = f"did you mean {close[0]}?" if close else f"it has {', '.join(_SETTING_NAMES)}"
             yield f"osprotocol has no setting {name}; {advice}"
 

@@ -69,32 +69,51 @@ def _is_in_sqlite_transaction() -> bool:
 
 def _store(starts: StartBatch) -> Handles:
     """Store the runs of one call as a joined, deferred or immediate start, and return their handles."""
-    # `in_atomic` has the connections whose commit a deferred start must wait for, and `candidates` those on which the
-    # runs might be written. A start can join only if there is exactly one candidate.
     requested: Any = starts.options.connection
     if requested is None:
-        in_atomic = candidates = [
-            connection for connection in connections.all(initialized_only=True) if open_blocks(connection)
-        ]
-        if not in_atomic and starts.options.idempotency_key is not None and asyncio._get_running_loop() is None:
-            # Another thread's open transaction may have stored a run with this key, and this start would then wait for
-            # it. Write on this thread's own Django connection, so that the writer which all threads share is not
-            # blocked.
-            candidates = [
-                connection
-                for connection in map(connections.__getitem__, _joined_aliases[:1])
-                if _is_autocommit(connection)
-            ]
-    elif isinstance(requested, ConnectionProxy | BaseDatabaseWrapper):
-        chosen = connections[requested.alias] if isinstance(requested, ConnectionProxy) else requested
-        starts, candidates = starts.with_options(connection=None), [chosen]
-        in_atomic = candidates if open_blocks(chosen) else []
-    else:
-        # The connection is not Django's, but that of psycopg or SQLAlchemy, for example. The engine handles it.
-        return starts.store()
-    if len(candidates) == 1 and _can_join_transaction(starts, candidates[0]):
-        return _store_in_transaction(starts, candidates[0])
-    return _store_after_commit(starts, in_atomic) if in_atomic else starts.store()
+        return _store_on_open_connections(starts)
+    if isinstance(requested, ConnectionProxy):
+        return _store_on(starts.with_options(connection=None), connections[requested.alias])
+    if isinstance(requested, BaseDatabaseWrapper):
+        return _store_on(starts.with_options(connection=None), requested)
+    # The connection is not Django's, but that of psycopg or SQLAlchemy, for example. The engine handles it.
+    return starts.store()
+
+
+def _store_on_open_connections(starts: StartBatch) -> Handles:
+    """Store runs for which the caller has named no connection. They follow all open transactions of this thread."""
+    in_atomic = [connection for connection in connections.all(initialized_only=True) if open_blocks(connection)]
+    if len(in_atomic) > 1:
+        # The runs must wait for all of these commits, so they cannot join any single transaction.
+        return _store_after_commit(starts, in_atomic)
+    if in_atomic:
+        return _store_on(starts, in_atomic[0])
+    if _may_wait_for_key(starts):
+        # Write on this thread's own Django connection, so that the wait does not block the writer which all threads
+        # share.
+        connection = connections[_joined_aliases[0]]
+        if _is_autocommit(connection):
+            return _store_on(starts, connection)
+    return starts.store()
+
+
+def _may_wait_for_key(starts: StartBatch) -> bool:
+    """Return whether a start may have to wait for another thread's transaction that has stored a run with its key.
+
+    The answer is False on an event loop, where Django's connections cannot be used.
+    """
+    if starts.options.idempotency_key is None or not _joined_aliases:
+        return False
+    return asyncio._get_running_loop() is None
+
+
+def _store_on(starts: StartBatch, connection: Any) -> Handles:
+    """Store runs that follow a single Django connection: joined if possible, or else deferred or immediate."""
+    if _can_join_transaction(starts, connection):
+        return _store_in_transaction(starts, connection)
+    if open_blocks(connection):
+        return _store_after_commit(starts, [connection])
+    return starts.store()
 
 
 # -------------------------------------------------------------------------------- in the transaction
@@ -102,14 +121,7 @@ def _store(starts: StartBatch) -> Handles:
 
 def _can_join_transaction(starts: StartBatch, connection: Any) -> bool:
     """Return whether the runs can be written on a Django connection, with the same effect as an ordinary start."""
-    limit = starts.options.limit or starts.runs[0].workflow.options.limit
-    if (
-        connection.vendor != "postgresql"
-        or _is_in_test(connection)
-        or starts.options.has_functions
-        or any(len(run._data) > limits.PAYLOAD_BYTES for run in starts.runs)
-        or (starts.is_many and limit is not None and limit.when_full != "wait")
-    ):
+    if connection.vendor != "postgresql" or _is_in_test(connection) or _needs_ordinary_start(starts):
         return False
     settings_key = tuple(
         str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME", "USER", "OPTIONS")
@@ -136,13 +148,26 @@ def _can_join_transaction(starts: StartBatch, connection: Any) -> bool:
     return starts.route.call(ask)
 
 
+def _needs_ordinary_start(starts: StartBatch) -> bool:
+    """Return whether the options or inputs of the runs rule out writing them on the caller's connection."""
+    if starts.options.has_functions:
+        return True
+    if any(len(run._data) > limits.PAYLOAD_BYTES for run in starts.runs):
+        return True
+    limit = starts.options.limit or starts.runs[0].workflow.options.limit
+    # A joined `start_many` is split into single starts, so a full limit could not treat its runs as a whole.
+    return starts.is_many and limit is not None and limit.when_full != "wait"
+
+
 def _needs_manual_commit(connection: Any) -> bool:
     """Return whether the application must call ``commit()`` itself, because autocommit is off outside ``atomic()``.
 
     The end of an ``atomic()`` block then commits nothing, and calls no ``on_commit`` callbacks.
     """
-    # Inside a block, autocommit is always off, and `commit_on_exit` says whether it was on before the block.
-    return not (connection.commit_on_exit if connection.in_atomic_block else _is_autocommit(connection))
+    if connection.in_atomic_block:
+        # Inside a block, autocommit is always off, and `commit_on_exit` says whether it was on before the block.
+        return not connection.commit_on_exit
+    return not _is_autocommit(connection)
 
 
 def _is_autocommit(connection: Any) -> bool:
@@ -166,11 +191,9 @@ def _split_starts(starts: StartBatch) -> list[StartBatch]:
         return [starts]
     key = starts.options.idempotency_key
     singles = [replace(starts, runs=[run], is_many=False) for run in starts.runs]
-    return (
-        singles
-        if key is None
-        else [single.with_options(idempotency_key=f"{key}/{number}") for number, single in enumerate(singles)]
-    )
+    if key is None:
+        return singles
+    return [single.with_options(idempotency_key=f"{key}/{number}") for number, single in enumerate(singles)]
 
 
 # ---------------------------------------------------------------------------------- after the commit
@@ -182,25 +205,24 @@ def _store_after_commit(starts: StartBatch, in_atomic: list[Any]) -> Handles:
     The handles need their ids before the runs exist. An idempotency key determines the id of its run on every engine
     and server, so a start without a key gets a random key.
     """
-    workflow, given_key = starts.runs[0].workflow, starts.options.idempotency_key
+    workflow = starts.runs[0].workflow
+    callers_key = starts.options.idempotency_key
     for open_connection in in_atomic:
-        if not (
-            open_connection.commit_on_exit
-            or open_connection.settings_dict["AUTOCOMMIT"]
-            or _is_in_test(open_connection)
-        ):
+        if not _may_call_on_commit(open_connection):
             raise transaction.TransactionManagementError(
                 f"a run of {workflow.name!r} would never start: it must wait for on_commit, which Django does not call "
                 f"for the database {open_connection.alias!r} with AUTOCOMMIT off; start it after transaction.commit()"
             )
-    key = given_key or starts.route.call(lambda client: _new_key(engine_of(client)))
+    key = callers_key or starts.route.call(lambda client: _new_key(engine_of(client)))
     keys = [f"{key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [key]
     ids = [derived_id(workflow.name, run_key) for run_key in keys]
-    if starts.route.call(lambda client: _validate_start(client, starts, None if given_key is None else ids)):
-        # All runs exist already, so this starts nothing. It raises at once if their input differs.
+    ids_to_look_up = None if callers_key is None else ids
+    all_exist = starts.route.call(lambda client: _validate_start(client, starts, ids_to_look_up))
+    if all_exist:
+        # This starts nothing. It raises at once if their input differs.
         return starts.store()
     input_by_id = {run_id: run._data for run_id, run in zip(ids, starts.runs, strict=True)}
-    if given_key is not None:
+    if callers_key is not None:
         _check_deferred_keys(in_atomic[0], workflow, keys, input_by_id)
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
     waiting = _DeferredStarts(
@@ -212,6 +234,12 @@ def _store_after_commit(starts: StartBatch, in_atomic: list[Any]) -> Handles:
     for connection in in_atomic:
         _register_on_commit(connection, AfterCommit(waiting, connection.alias))
     return handles
+
+
+def _may_call_on_commit(connection: Any) -> bool:
+    """Return whether Django can be expected to call the ``on_commit`` callbacks of a connection's open blocks."""
+    # If autocommit was only turned off for a while, Django calls them when it is turned on again.
+    return bool(connection.commit_on_exit or connection.settings_dict["AUTOCOMMIT"] or _is_in_test(connection))
 
 
 def _register_on_commit(connection: Any, callback: AfterCommit) -> None:
@@ -231,7 +259,7 @@ def _register_on_commit(connection: Any, callback: AfterCommit) -> None:
     # indexes.
     index = len(entries)
     if not _is_in_test(connection):
-        # Find the first entry that is not the callback of a start.
+        # Find the first entry that is not the callback of a start. The list is sorted by this key, with False first.
         index = bisect_left(entries, True, key=lambda entry: not isinstance(entry[1], AfterCommit))
         if index == len(entries) or not isinstance(entries[index][1], _HeldInterrupt):
             entries.insert(index, (set(), _HeldInterrupt(), False))
@@ -275,13 +303,15 @@ class _EarlierSavepoints:
 def _check_deferred_keys(connection: Any, workflow: Any, keys: list[str], input_by_id: dict[str, bytes]) -> None:
     """Raise `IdempotencyConflictError` if a deferred start of this transaction has the same key but another input."""
     for _, callback, _ in connection.run_on_commit:
-        if isinstance(callback, AfterCommit) and not callback.input_by_id.keys().isdisjoint(input_by_id):
-            for (run_id, new_input), key in zip(input_by_id.items(), keys, strict=True):
-                earlier_input = callback.input_by_id.get(run_id, new_input)
-                if earlier_input != new_input and not workflow.parameters.is_same(
-                    earlier_input, digest_of_input(earlier_input), new_input
-                ):
-                    raise IdempotencyConflictError(run_id, workflow.name, key, "")
+        if not isinstance(callback, AfterCommit) or callback.input_by_id.keys().isdisjoint(input_by_id):
+            continue
+        for (run_id, new_input), key in zip(input_by_id.items(), keys, strict=True):
+            earlier_input = callback.input_by_id.get(run_id)
+            if earlier_input is None or earlier_input == new_input:
+                continue
+            # Different bytes can still mean the same arguments.
+            if not workflow.parameters.is_same(earlier_input, digest_of_input(earlier_input), new_input):
+                raise IdempotencyConflictError(run_id, workflow.name, key, "")
 
 
 async def _new_key(engine: Any) -> str:
@@ -298,12 +328,14 @@ async def _validate_start(client: Client, starts: StartBatch, ids: list[str] | N
     engine: Any = engine_of(client)
     inputs = [run._data for run in starts.runs]
     await engine.check_start(starts.runs[0].workflow, inputs, starts.options, is_many=starts.is_many)
+    if ids is None:
+        return False
     try:
-        for run_id in ids or ():
+        for run_id in ids:
             await engine.get(run_id)
     except RunNotFoundError:
         return False
-    return ids is not None
+    return True
 
 
 class _DeferredStarts:
@@ -341,13 +373,15 @@ class _DeferredStarts:
         else:
             for handle, stored_handle in zip(self._handles, stored, strict=True):
                 # The id can change, because ``when_full="join"`` may have selected an existing run.
-                handle._id, handle._is_committed = stored_handle.id, True
+                handle._id = stored_handle.id
+                handle._is_committed = True
             self._is_settled = True
 
     def fail(self, error: Exception) -> None:
         """Log that the runs were not stored, and make their handles raise the error."""
         self._is_settled = True
-        name, ids = self._starts.runs[0].workflow.name, ", ".join(handle.id for handle in self._handles[:5])
+        name = self._starts.runs[0].workflow.name
+        ids = ", ".join(handle.id for handle in self._handles[:5])
         _log.error("the transaction is committed, but run %s of workflow %r was not started", ids, name, exc_info=error)
         for handle in self._handles:
             handle._error = error
@@ -357,7 +391,7 @@ class AfterCommit:
     """The ``on_commit`` callback of a deferred start, for one database. A second call has no effect.
 
     It raises nothing, because Django would then skip the later callbacks, including the other starts of the
-    transaction.
+    transaction. `AtomicTransaction` in `_test_transactions.py` extends it, and has only `input_by_id`.
 
     Attributes:
         waiting: the runs to store.

@@ -3,7 +3,7 @@
 `Durable` is the innermost middleware, so it sees neither the tool calls that other middleware blocks nor the messages
 that it changes. Both matter: a replay must block the same calls, and the run's stream must show the conversation as
 middleware has left it. `graphs.py` therefore runs each call on a copy of the agent from `with_turn`, whose nodes and
-tool calls go through a `AgentTurn`.
+tool calls go through an `AgentTurn`.
 
 An agent from ``create_agent`` is a graph with the nodes ``model`` and ``tools``, and a node for each hook of a
 middleware, such as ``NAME.after_model``. Here, the *transcript* is what the run's stream shows of the conversation
@@ -61,6 +61,7 @@ class AgentTurn:
         _postponed_updates: the updates of the transcript that are postponed until it is known whether the agent
             streams.
         _calls: the records of the tool calls in the model's latest response.
+        _is_interrupted: whether a node was interrupted in the current execution of the graph.
         _has_asked: whether a node was interrupted since that response, to ask people.
     """
 
@@ -70,17 +71,26 @@ class AgentTurn:
         self.transcript = outer.transcript if outer is not None and self._is_in_node else GraphTranscript()
         self._postponed_updates: list[Callable[[], None]] = []
         self.durable: Any = None
-        self.is_resumed, self._is_interrupted = is_resumed, False
-        self._content, self._calls, self._has_asked = content, ResponseCalls(), False
+        self.is_resumed = is_resumed
+        self._is_interrupted = False
+        self._content = content
+        self._calls = ResponseCalls()
+        self._has_asked = False
 
     def register_durable(self, durable: Any, stream: Stream) -> None:
         """Register the agent's `Durable` and its option `stream`, and apply the postponed updates if it streams.
 
         `Durable` calls this whenever it runs. In a resumed call, other nodes may run before that.
         """
-        self.durable, self.transcript.stream = durable, self.transcript.stream or stream
-        while stream and self._postponed_updates:
-            self._postponed_updates.pop(0)()
+        self.durable = durable
+        self.transcript.stream = self.transcript.stream or stream
+        if stream:
+            self._apply_postponed_updates()
+
+    def _apply_postponed_updates(self) -> None:
+        while self._postponed_updates:
+            update_transcript = self._postponed_updates.pop(0)
+            update_transcript()
 
     @contextmanager
     def ending(self) -> Iterator[None]:
@@ -99,13 +109,11 @@ class AgentTurn:
 
     async def run_node(self, name: str, invoke: Callable[[], Awaitable[Any]], state: Any, config: Any) -> Any:
         """Run a node by awaiting `invoke`, update the transcript and the call records, and return the node's update."""
-        transcript, metadata = self.transcript, config["metadata"]
+        transcript = self.transcript
+        metadata = config["metadata"]
         # A sender scans the state for its messages, so pass the state only if the agent may stream.
-        this_sender = NodeSender(
-            transcript,
-            state if transcript.stream or self.durable is None or name == "model" else None,
-            is_step=self._is_in_node,
-        )
+        may_stream = transcript.stream or self.durable is None or name == "model"
+        this_sender = NodeSender(transcript, state if may_stream else None, is_step=self._is_in_node)
         transcript.agent = metadata.get("lc_agent_name") or ""
         try:
             with (
@@ -125,17 +133,27 @@ class AgentTurn:
             if name != "tools":  # Middleware may have failed in order to reject the held-back results.
                 transcript.skip_results()
             raise
-        if transcript.stream or (self.durable is None and name.endswith(".after_model")):
+        # In a resumed call, such a hook may run before `Durable` has said whether the agent streams.
+        is_early_hook = self.durable is None and name.endswith(".after_model")
+        if transcript.stream or is_early_hook:
             # The key names the parts of a message that no step has streamed, such as one that middleware has written.
             key = digest_of([self._content, metadata["langgraph_step"], [*messages_in(update)][-1:]])
             self._postponed_updates.append(partial(this_sender.settle, update, (step_name(name), key)))
-            self.register_durable(self.durable, transcript.stream)
+            if transcript.stream:
+                self._apply_postponed_updates()
         if name == "model" and self.durable is not None:
-            for response in [message for message in messages_in(update) if isinstance(message, AIMessage)][-1:]:
-                self._calls, self._has_asked = ResponseCalls(response.id, map(call_of, response.tool_calls)), False
+            self._note_response(update)
         elif name.endswith(".before_agent") and isinstance(update, dict) and is_hosted():
             self._check_unchanged(name, {key: value for key, value in update.items() if key != "messages"}, config)
         return update
+
+    def _note_response(self, update: Any) -> None:
+        """Begin the records for the tool calls of the last response in an update of the node ``model``."""
+        responses = [message for message in messages_in(update) if isinstance(message, AIMessage)]
+        if responses:
+            response = responses[-1]
+            self._calls = ResponseCalls(response.id, map(call_of, response.tool_calls))
+            self._has_asked = False
 
     def _check_unchanged(self, name: str, loaded: dict[str, Any], config: Any) -> None:
         """Warn if a ``before_agent`` hook has loaded other data into the state than in the first pass.
@@ -231,16 +249,14 @@ def with_turn(graph: Pregel, content: Any) -> Pregel:
     if _middleware_of(tools) is None:
         return graph
     # A graph has a `ScratchSaver` if the user gave it no checkpointer. `graphs.py` then resumes it after an interrupt.
-    copied, turn = copy.copy(graph), AgentTurn(content, is_resumed=isinstance(graph.checkpointer, ScratchSaver))
+    turn = AgentTurn(content, is_resumed=isinstance(graph.checkpointer, ScratchSaver))
     wrapped_tools = _wrap_tool_node(turn, tools)
-    copied.nodes = {
-        name: node.copy(
-            {"bound": _Node(turn, name, wrapped_tools if name == "tools" else without_matching(node.bound))}
-        )
-        if name != START
-        else node
-        for name, node in graph.nodes.items()
-    }
+    copied = copy.copy(graph)
+    copied.nodes = dict(graph.nodes)
+    for name, node in graph.nodes.items():
+        if name != START:
+            runnable = wrapped_tools if name == "tools" else without_matching(node.bound)
+            copied.nodes[name] = node.copy({"bound": _Node(turn, name, runnable)})
     # `without_matching` has removed the wrappers that match answers to interrupts, so put them back on the outside.
     if graph.nodes["tools"].bound is not tools:
         copied.nodes = matching_nodes(copied)

@@ -133,9 +133,12 @@ class EventRecorder(BaseCallbackHandler):
         For a tool's step, `emit_delta` is `ToolRuntime.emit_output_delta`. It gets the ``delta`` events, which
         `tools.py` records.
         """
+        if not self.has_listeners:
+            return
         run_by_number: dict[int, Any] = {}
-        for event in self.stored if self.has_listeners else ():
-            kind, number, data = event["kind"], event["run"], _VALUES.load(event["data"])
+        for event in self.stored:
+            kind, number = event["kind"], event["run"]
+            data = _VALUES.load(event["data"])
             if kind in ("model", "tool"):
                 run_by_number[number] = await self._replay_start(kind, data, run_by_number.get(data["parent"]))
             elif kind == "custom":
@@ -147,7 +150,8 @@ class EventRecorder(BaseCallbackHandler):
 
     async def _replay_start(self, kind: str, start: dict[str, Any], parent: Any) -> Any:
         """Emit the start of a model or tool run, and return LangChain's manager for that run's further events."""
-        manager, name = self._manager.copy(), start["name"]
+        manager = self._manager.copy()
+        name = start["name"]
         if parent is not None:
             manager.parent_run_id = parent.run_id
         manager.add_tags(start["tags"] or [])
@@ -155,7 +159,9 @@ class EventRecorder(BaseCallbackHandler):
         if kind == "tool":
             return await manager.on_tool_start({"name": name}, name=name, **start["input"])
         messages: Any = start["input"] or self._messages
-        return (await manager.on_chat_model_start({"name": name}, messages[:1], name=name))[0]
+        # LangChain starts a run for each prompt, and this event is about a single run.
+        runs = await manager.on_chat_model_start({"name": name}, messages[:1], name=name)
+        return runs[0]
 
 
 async def _emit_event(run: Any, kind: str, data: Any) -> None:
@@ -181,7 +187,8 @@ def add_event(events: list[Any], kind: str, data: Any, **extra_fields: Any) -> N
         events.append({"kind": kind, "data": _VALUES.dump(data), **extra_fields})
     except InvalidValueError as error:
         if (step := running_step()) is not None:
-            step.log(f"a replay will not stream one {kind} event of LangChain: {error.problems[0][1]}")
+            _path, problem = error.problems[0]
+            step.log(f"a replay will not stream one {kind} event of LangChain: {problem}")
 
 
 def _is_listener(handler: BaseCallbackHandler) -> bool:

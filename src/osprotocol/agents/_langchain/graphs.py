@@ -53,9 +53,12 @@ def install() -> None:
         "astream": _wrap_astream,
         "abulk_update_state": _wrap_abulk_update_state,
         "update_state": _wrap_sync_method,
+        "aget_state": _wrap_aget_state,
+        "aget_state_history": _wrap_aget_state_history,
+        "get_state": _wrap_sync_method,
+        "get_state_history": _wrap_sync_method,
     }
-    wrappers |= {"aget_state": _wrap_aget_state, "aget_state_history": _wrap_aget_state_history}
-    for name, wrap in (wrappers | {"get_state": _wrap_sync_method, "get_state_history": _wrap_sync_method}).items():
+    for name, wrap in wrappers.items():
         require_internal(hasattr(Pregel, name), "langgraph", f"Pregel.{name}")
         setattr(Pregel, name, wrap(getattr(Pregel, name)))
 
@@ -152,11 +155,10 @@ def _needs_copy(graph: Pregel, config: Any) -> bool:
     It does if hosted code calls a user's graph that has not been prepared yet, and that does not inherit the
     checkpointer of an enclosing graph.
     """
-    if (
-        not is_hosted()
-        or _IS_COPY_ATTRIBUTE in graph.__dict__
-        or isinstance(graph.checkpointer, TemporarySaver | ThreadSaver)
-    ):
+    if not is_hosted():
+        return False
+    is_prepared = _IS_COPY_ATTRIBUTE in graph.__dict__ or isinstance(graph.checkpointer, TemporarySaver | ThreadSaver)
+    if is_prepared:
         return False
     configurable = _configurable_of(graph, config)
     # `ensure_config` returns the config of the enclosing node, if any. A graph with its own thread id is independent of
@@ -167,11 +169,10 @@ def _needs_copy(graph: Pregel, config: Any) -> bool:
 
 def _configurable_of(graph: Pregel, config: Any) -> dict[str, Any]:
     """Return the ``configurable`` of a graph's own config, overridden by that of the call."""
-    return {
-        key: value
-        for source in (graph.config, config)
-        for key, value in ((source or {}).get("configurable") or {}).items()
-    }
+    configurable: dict[str, Any] = {}
+    for source in (graph.config or {}, config or {}):
+        configurable.update(source.get("configurable") or {})
+    return configurable
 
 
 def delta_channels_of(graph: Pregel) -> list[str]:
@@ -195,7 +196,7 @@ def content_of_input(value: Any) -> Any:
     if isinstance(value, BaseMessage):
         return content_of([value])
     if isinstance(value, dict):
-        return {str(key): content_of_input(item) for key, item in value.items()}
+        return {str(key): content_of_input(element) for key, element in value.items()}
     if isinstance(value, list | tuple):
         return list(map(content_of_input, value))
     return value if isinstance(value, str | int | float) else None
@@ -235,7 +236,8 @@ def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
     async def chunks(graph: Pregel, input: Any, config: Any, options: dict[str, Any]) -> AsyncIterator[Any]:
         """Stream a call on a copy of the graph, resume it after interrupts, and save its thread."""
         call = _GraphCall(graph, config, input)
-        next_input, thread = await call.prepare_input(input), call.thread
+        next_input = await call.prepare_input(input)
+        thread = call.thread
         while True:
             try:
                 async with aclosing(in_turn(call.graph, next_input, **call.options(options))) as source:
@@ -268,8 +270,10 @@ def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
 
     async def in_turn(graph: Pregel, input: Any, config: Any, **options: Any) -> AsyncGenerator[Any]:
         """Call the original `astream`, inside an `AgentTurn` (`agents.py`) if the graph is an agent."""
-        graph = graph if turn_of(graph) else with_turn(graph, content_of_input(input))
-        with turn.ending() if (turn := turn_of(graph)) else nullcontext():
+        if turn_of(graph) is None:
+            graph = with_turn(graph, content_of_input(input))
+        turn = turn_of(graph)  # This is still None if the graph is not an agent.
+        with nullcontext() if turn is None else turn.ending():
             async with aclosing(stream(graph, input, config, **options)) as source:
                 async for chunk in source:
                     yield chunk
@@ -278,8 +282,10 @@ def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
     async def astream(self: Pregel, input: Any, config: Any = None, **options: Any) -> AsyncIterator[Any]:
         if _needs_copy(self, config):
             source = chunks(self, input, config, options)
+        elif is_hosted() or running_step():
+            source = in_turn(self, input, config, **options)
         else:
-            source = (in_turn if is_hosted() or running_step() else stream)(self, input, config, **options)
+            source = stream(self, input, config, **options)
         async with aclosing(source):  # type: ignore[type-var]
             async for chunk in source:
                 yield chunk

@@ -3,7 +3,8 @@
 The order is `ToolGuards.pass_through`, which `agents.py` calls, then the outer middleware, `Durable`, any inner
 middleware, `ToolGuards.execute`, and the tool. `Durable` applies the policy, and makes each *try* of the call a step.
 The base class in `agents/_guards.py` records what the outer middleware (the *guards*) does, so that a replay yields the
-same result.
+same result. If the guards block a call on replay that they had let through, the context variable `objection` from
+that file holds their reason.
 
 This module also fails the run if middleware would get around the policy: inner middleware by changing a call after its
 check, or outer middleware by running the tool itself.
@@ -67,16 +68,14 @@ class ToolGuards(Guards):
         If inner middleware has switched to another tool, or has changed the arguments of a call that people have not
         approved, the policy must allow the new call outright.
         """
-        call, checked = request.tool_call, allowed_call.get()
+        call = request.tool_call
+        checked = allowed_call.get()
         # The guards block the call on replay, but its step had already begun and is being executed again.
         if (reason := objection.get()) is not None and running_step():
             warn_of_objection(self.tool)
             return rejection_message(request, reason)
         if request.tool is not None and checked is not None:
-            unchecked_names = {call["name"], request.tool.name} - checked.names
-            for name in unchecked_names or (
-                [] if checked.is_approved or call["args"] == checked.arguments else [call["name"]]
-            ):
+            for name in _names_to_check_again(request, checked):
                 self.require_allowed(name, call["args"], "put Durable last in the list of middleware")
         return await self._execute(request)
 
@@ -92,7 +91,8 @@ class ToolGuards(Guards):
         If so, the reason is in the record's field ``blocked``. `execution` returns the journal's records of the try. A
         try that has any has already begun, and is not stopped here.
         """
-        if (objection.get() is None and "blocked" not in self.record.fields) or execution():
+        is_blocked = objection.get() is not None or "blocked" in self.record.fields
+        if not is_blocked or execution():
             return False
         self.record.fields.setdefault("blocked", objection.get())
         warn_of_objection(self.tool)
@@ -105,7 +105,8 @@ class ToolGuards(Guards):
         cannot be rebuilt, and is left out.
         """
         if self.durable is not None and label == try_label(self._request):
-            with setting(objection, next((str(message.text) for message in messages_in(answer)), BLOCKED)):
+            reason = next((str(message.text) for message in messages_in(answer)), BLOCKED)
+            with setting(objection, reason):
                 await self.durable.awrap_tool_call(self._request, self.execute)
 
 
@@ -121,6 +122,16 @@ class AllowedCall(NamedTuple):
     names: set[str]
     arguments: Any
     is_approved: bool = False
+
+
+def _names_to_check_again(request: Any, checked: AllowedCall) -> set[str]:
+    """Return the tool names for which the policy must be consulted again, because middleware has changed a call."""
+    call = request.tool_call
+    if unchecked_names := {call["name"], request.tool.name} - checked.names:
+        return unchecked_names
+    if checked.is_approved or call["args"] == checked.arguments:
+        return set()
+    return {call["name"]}
 
 
 class _BypassDetector(BaseCallbackHandler):

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from contextvars import ContextVar
-from functools import cache, reduce
+from functools import cache
 from itertools import takewhile
-from typing import Any, TypeVar, Unpack
+from typing import Any, NamedTuple, TypeVar, Unpack
 from zlib import crc32
 
 from langchain_core.language_models import BaseChatModel
@@ -45,11 +45,23 @@ from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
 Model = TypeVar("Model", bound=Runnable[Any, Any])
 _OPTIONS_KEY = "_osprotocol"
-"""The key in a durable model's ``__dict__`` that holds its options, as the pair (`stream`, step settings)."""
+"""The key in a durable model's ``__dict__`` that holds its `_Options`."""
 # How much `content_of` keeps at each end of a conversation, and at each end of a message.
 _END_MESSAGES, _END_CHARACTERS = 2, 2_000
 _is_prompted: ContextVar[bool] = ContextVar("osprotocol_langchain_is_prompted", default=False)
 """Old releases only: whether `agenerate` is called through `agenerate_prompt`. In 0.1, only those calls were steps."""
+
+
+class _Options(NamedTuple):
+    """The options of a durable model, as `durable_model` describes them."""
+
+    stream: Stream
+    settings: StepSettings
+
+
+def _options_of(durable: Any) -> _Options:
+    options: _Options = durable.__dict__[_OPTIONS_KEY]
+    return options
 
 
 def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[StepSettings]) -> Model:
@@ -83,23 +95,28 @@ def with_durable_models(value: Any, stream: Stream, settings: StepSettings) -> A
     ``bind_tools``, ``with_retry`` or ``with_fallbacks``.
     """
     if isinstance(value, BaseChatModel):
-        earlier_stream, earlier_settings = value.__dict__.get(_OPTIONS_KEY, (False, {}))
-        model_class: Any = type(value)
-        # Move the state of a copy into the subclass, without running the model's constructor and validators.
-        durable = object.__new__(
-            model_class if isinstance(value, _DurableModelMixin) else _durable_subclass(model_class)
-        )
-        BaseChatModel.__setstate__(durable, BaseChatModel.__getstate__(value.model_copy()))
-        durable.__dict__[_OPTIONS_KEY] = (stream or earlier_stream, earlier_settings | settings)
-        return durable
+        return _durable_copy(value, stream, settings)
     if isinstance(value, RunnableSerializable):
         changed = _replaced_items(dict(value).items(), stream, settings)
         return value.model_copy(update=changed) if changed else value
     if isinstance(value, dict) and (changed := _replaced_items(value.items(), stream, settings)):
         return value | changed
     if isinstance(value, list | tuple) and (changed := _replaced_items(enumerate(value), stream, settings)):
-        return [changed.get(index, item) for index, item in enumerate(value)]
+        return [changed.get(index, element) for index, element in enumerate(value)]
     return value
+
+
+def _durable_copy(model: BaseChatModel, stream: Stream, settings: StepSettings) -> Any:
+    """Return a durable copy of a chat model. If the model is durable already, the options are added to its own."""
+    earlier = model.__dict__.get(_OPTIONS_KEY, _Options(stream=False, settings={}))
+    model_class: Any = type(model)
+    if not isinstance(model, _DurableModelMixin):
+        model_class = _durable_subclass(model_class)
+    # Move the state of a copy into the subclass, without running the model's constructor and validators.
+    durable = object.__new__(model_class)
+    BaseChatModel.__setstate__(durable, BaseChatModel.__getstate__(model.model_copy()))
+    durable.__dict__[_OPTIONS_KEY] = _Options(stream or earlier.stream, earlier.settings | settings)
+    return durable
 
 
 def _replaced_items(items: Iterable[tuple[Any, Any]], stream: Stream, settings: StepSettings) -> dict[Any, Any]:
@@ -145,12 +162,15 @@ class _DurableModelMixin:
 
         # The prompt may differ on replay, for example by a date. So the step is identified by the tool calls whose
         # results the prompt delivers.
-        name, call = step_name_of(kwargs.get("metadata"), "model"), list(map(_answered_call_ids, messages))
-        if workflow_context() is None or (is_old_journal() and not _is_prompted.get()):
+        call = list(map(_answered_call_ids, messages))
+        name = step_name_of(kwargs.get("metadata"), "model")
+        if workflow_context() is None:
+            return await ask()
+        if is_old_journal() and not _is_prompted.get():  # Release 0.1 made no step of such a call.
             return await ask()
         events = EventRecorder({**kwargs, "callbacks": callbacks}, messages)
         stored = await _call_model_in_step(self, name, call, answer, messages, events)
-        if isinstance(stored, dict) and "generation_info" in stored:
+        if _is_stored_result(stored):
             return load_result(stored)
         if not isinstance(stored, list):  # A person has supplied the result of an interrupted step.
             stored = [[AIMessage(str(stored))]]
@@ -172,25 +192,30 @@ class _DurableModelMixin:
                     yield chunk
                     chunk = await anext(source, None)
 
+        if workflow_context() is None or is_old_journal():  # Release 0.1 made no step of a stream.
+            async with aclosing(chunks(config)) as live:  # type: ignore[type-var]
+                async for chunk in live:
+                    yield chunk
+            return
+        full_config = ensure_config(config)
+        messages = _messages_of(input)
+        name = step_name_of(full_config["metadata"], "model")
+        call = {"stream": _answered_call_ids(messages)}
+        events = EventRecorder(full_config, [messages])
+
         async def answer() -> dict[str, Any]:
             # Drop the id of LangChain's run. Otherwise `astream_events` would wait for that run's chunks, and miss its
             # tokens.
             step_config = {**full_config, "run_id": None} if events.has_listeners else config
             return {"chunks": [chunk async for chunk in chunks(step_config)]}
 
-        if workflow_context() is None or is_old_journal():  # Release 0.1 made no step of a stream.
-            async with aclosing(chunks(config)) as live:  # type: ignore[type-var]
-                async for chunk in live:
-                    yield chunk
-            return
-        full_config, messages = ensure_config(config), _messages_of(input)
-        name, call = step_name_of(full_config["metadata"], "model"), {"stream": _answered_call_ids(messages)}
-        events = EventRecorder(full_config, [messages])
         # Yield the chunks only after the step has ended, because those of a failed try would be missing on replay.
         stored = await _call_model_in_step(self, name, call, answer, [messages], events)
-        is_stored = isinstance(stored, dict) and "chunks" in stored  # Otherwise a person has supplied the result.
-        for chunk in stored["chunks"] if is_stored else [AIMessageChunk(str(stored))]:
-            yield chunk
+        if isinstance(stored, dict) and "chunks" in stored:
+            for chunk in stored["chunks"]:
+                yield chunk
+        else:  # A person has supplied the result.
+            yield AIMessageChunk(str(stored))
 
     def astream_events(self, input: Any, config: Any = None, *, version: str = "v2", **kwargs: Any) -> Any:
         if version != "v3" or workflow_context() is None or is_old_journal():
@@ -249,7 +274,7 @@ async def _call_model_in_step(
 
     model_name = getattr(model, "model_name", None) or getattr(model, "model", None)
     content = [str(model_name), *map(content_of, messages)]
-    agent_sender = _node_sender(model)
+    agent_sender = _enable_node_sender(model)
     # Look the record up first, because the lookup is for the next step of this task.
     recorded = None if agent_sender is None else record_of(name, call, content)
     try:
@@ -259,7 +284,7 @@ async def _call_model_in_step(
                 call,
                 body,
                 codec=EffectsCodec(events=events.stored),
-                settings=model.__dict__[_OPTIONS_KEY][1],
+                settings=_options_of(model).settings,
                 raises=(Exception,),
                 content=content,
             )
@@ -271,17 +296,24 @@ async def _call_model_in_step(
         await events.replay()
         if agent_sender is not None and recorded is not None:
             draft = agent_sender.transcript.replayed(recorded, agent_sender.drafts)
-            if isinstance(stored, dict) and "generation_info" in stored and not events.is_hidden:
+            if _is_stored_result(stored) and not events.is_hidden:
                 draft.set_content(said_in(load_result(stored).generations[0][0].message))
     return stored
 
 
-def _node_sender(model: Any) -> NodeSender | None:
-    """Return the sender of the agent's node that is calling a model, and turn on streaming for its transcript.
+def _is_stored_result(stored: Any) -> bool:
+    """Return whether a step's result comes from `dump_result`, and not from a stream, a person or an old release."""
+    return isinstance(stored, dict) and "generation_info" in stored
 
-    Return None if the model does not stream, or is not called by an agent's node.
+
+def _enable_node_sender(model: Any) -> NodeSender | None:
+    """Turn on streaming for the agent's node that is calling a model, and return the node's sender.
+
+    A sender (`_langgraph/sending.py`) turns the model's output into parts of the run's stream. Return None if the model
+    does not stream, or is not called by an agent's node.
     """
-    stream, node = model.__dict__[_OPTIONS_KEY][0], node_sender.get()
+    stream = _options_of(model).stream
+    node = node_sender.get()
     if not stream or node is None:
         return None
     node.transcript.stream = node.transcript.stream or stream
@@ -298,11 +330,15 @@ def _observed(model: Any) -> Iterator[None]:
     if step is None:
         yield
         return
-    require_held_limit("model", model.__dict__[_OPTIONS_KEY][1].get("limit"))
-    stream, outer_sender = model.__dict__[_OPTIONS_KEY][0], sender.get()
-    model_sender = (_node_sender(model) or NodeSender(GraphTranscript(stream))) if stream else None
+    stream, settings = _options_of(model)
+    require_held_limit("model", settings.get("limit"))
+    active_sender = None
+    if stream:
+        active_sender = _enable_node_sender(model) or NodeSender(GraphTranscript(stream))
     # A node of `run_graph` that streams has a sender for all models in its step, which takes precedence.
-    active_sender = outer_sender if outer_sender is not None and outer_sender.is_step else model_sender
+    outer_sender = sender.get()
+    if outer_sender is not None and outer_sender.is_step:
+        active_sender = outer_sender
     # Some providers report the tokens of a streamed response only on request; see `_langgraph/stream_usage.py`.
     must_request_usage = active_sender is not None and isinstance(model, AskingForUsage)
     with setting(sender, active_sender), setting(asks_for_usage, must_request_usage), metering(step):
@@ -345,8 +381,15 @@ def content_of(messages: Sequence[Any]) -> list[Any]:
     texts = list(map(_text_of, messages))
     if len(texts) > 2 * _END_MESSAGES:
         texts[_END_MESSAGES:-_END_MESSAGES] = [_checksum(texts[_END_MESSAGES:-_END_MESSAGES])]
-    end = _END_CHARACTERS
-    return [text if len(text) <= 2 * end else [text[:end], _checksum([text[end:-end]]), text[-end:]] for text in texts]
+    return list(map(_abridged, texts))
+
+
+def _abridged(text: str) -> str | list[str]:
+    """Return a short text unchanged, and a long text as ``[start, checksum of the middle, end]``."""
+    kept = _END_CHARACTERS
+    if len(text) <= 2 * kept:
+        return text
+    return [text[:kept], _checksum([text[kept:-kept]]), text[-kept:]]
 
 
 def _text_of(message: Any) -> str:
@@ -360,7 +403,10 @@ def _text_of(message: Any) -> str:
 
 
 def _checksum(texts: list[str]) -> str:
-    return f"{reduce(lambda value, text: crc32(text.encode(errors='replace'), value), texts, 0):x}"
+    checksum = 0
+    for text in texts:
+        checksum = crc32(text.encode(errors="replace"), checksum)
+    return f"{checksum:x}"
 
 
 def reject_sync_call(method_name: str) -> None:

@@ -101,7 +101,9 @@ class ToolStep(EffectsCodec):
     """
 
     def __init__(self, request: ToolCallRequest, handler: Handler, settings: StepSettings) -> None:
-        self._request, self._handler, self._handover = request, handler, current_handover.get()
+        self._request = request
+        self._handler = handler
+        self._handover = current_handover.get()
         self._settings = never_repeated(settings) if self._handover and self._handover.at_most_once else settings
         self._events = EventRecorder(request.runtime.config)
         self._graph_effects: list[Any] = []
@@ -119,14 +121,15 @@ class ToolStep(EffectsCodec):
             content: data that distinguishes the call from an identical call in another conversation.
             enter: sets the step's idempotency key. The step calls it first; see `CallRecord.next_try`.
         """
-        runtime, call = self._request.runtime, self._request.tool_call
+        runtime = self._request.runtime
+        call = self._request.tool_call
         name = step_name_of(runtime.config.get("metadata"), call["name"])
-        identity, visits_by_call = (
-            {"id": call["id"], "arguments": call["args"]},
-            _interrupted_visits.setdefault(current_context(), {}),
-        )
+        identity = {"id": call["id"], "arguments": call["args"]}
+        # If the tool runs again after an interrupt, continue its visit.
+        visits_by_call = _interrupted_visits.setdefault(current_context(), {})
         call_digest = digest_of([name, identity, content, runtime.config["configurable"].get("thread_id")])
-        visit = visits_by_call[call_digest].pop(0) if visits_by_call.get(call_digest) else Visit()
+        interrupted_visits = visits_by_call.get(call_digest)
+        visit = interrupted_visits.pop(0) if interrupted_visits else Visit()
         visit.prepare(name, identity, content)
         try:
             with exposing() as expose:
@@ -158,6 +161,10 @@ class ToolStep(EffectsCodec):
             raise ParentCommand(outcome["parent"])
         if "interrupt" in outcome:
             visits_by_call.setdefault(call_digest, []).append(visit)
+        return self._result_or_interrupt(outcome)
+
+    def _result_or_interrupt(self, outcome: dict[str, Any]) -> Result:
+        """Return the result in a step's outcome, or raise its interrupt."""
         if (answers := current_answers.get()) is not None:
             # Only the step knows which answers it has used, so the node must not check for unused ones.
             answers.is_checked = True
@@ -171,16 +178,21 @@ class ToolStep(EffectsCodec):
 
     def _user_call(self) -> UserCall:
         """Describe the call for the step's limit, whose `key` function gets the tool's arguments."""
-        tool, call, runtime = self._request.tool, self._request.tool_call, self._request.runtime
-        model: Any = None if tool is None else tool.tool_call_schema
-        schema = model if model is None or isinstance(model, dict) else model_json_schema(model)
+        tool = self._request.tool
+        call = self._request.tool_call
+        runtime = self._request.runtime
+        schema: Any = None if tool is None else tool.tool_call_schema
+        if schema is not None and not isinstance(schema, dict):
+            schema = model_json_schema(schema)  # It is a pydantic model.
         injected = {"runtime": runtime, "config": runtime.config, "state": runtime.state}
         return UserCall(call["name"], function_of(tool), (), call["args"], schema, injected)
 
     def dump_error(self, error: Exception) -> Any:
         """Store a handled error as the outcome that was made of it, and any other error as usual."""
-        if self._handled is not None and self._handled[0] is error:
-            return self.dump(self._handled[1])
+        if self._handled is not None:
+            handled_error, outcome = self._handled
+            if handled_error is error:
+                return self.dump(outcome)
         return super().dump_error(error)
 
     def load_error(self, data: Any) -> Exception:
@@ -189,12 +201,14 @@ class ToolStep(EffectsCodec):
 
     async def _execute(self, enter: Callable[[], None], visit: Visit, expose: Callable[[], None]) -> dict[str, Any]:
         """Run the tool while recording its effects, and return the outcome. This is the body of the step."""
-        self._is_replayed, self._handled = False, None
+        self._is_replayed = False
+        self._handled = None
         if (answers := current_answers.get()) is not None:
             # The guard (`_langgraph/skipped_answers.py`) notices if the tool continues without the answer that people
             # have given.
             visit.guard.unused_answers = answers.unused
         has_retries = bool(self._settings.get("retry"))
+        # Only retries and limits depend on the errors that a tool or middleware handles.
         errors = _ErrorWatcher() if has_retries or self._settings.get("limit") else None
         try:
             with (
@@ -214,7 +228,8 @@ class ToolStep(EffectsCodec):
                 raise WorkflowDefinitionError(self._request.tool_call["name"], problem) from None
             if answers is not None:
                 answers.check()
-            self._interrupt, (question,) = stop, stop.args[0]
+            self._interrupt = stop
+            (question,) = stop.args[0]
             return {"interrupt": question.value, "schema": question.response_schema, **visit.dump()}
         outcome = {"result": _with_message_ids(result), **visit.guard.dump(is_interrupted=False)}
         # The error has become a result. Raise it anyway if the step must see it, to retry or to pause its limit.
@@ -305,14 +320,7 @@ class ToolStep(EffectsCodec):
         try:
             yield
         finally:
-            # Each item is [index, message, whether the same object was edited], for `_apply_message_changes`.
-            changed = [
-                [index, message, index < len(before) and message is before[index][0]]
-                for index, message in enumerate(messages)
-                if index >= len(before)
-                or message is not before[index][0]
-                or getattr(message, "__dict__", {}) != before[index][1]
-            ]
+            changed = _changed_messages(before, messages)
             if changed or len(messages) != len(before):
                 self._graph_effects.append(
                     {"kind": "messages", "data": _VALUES.dump({"changed": changed, "size": len(messages)})}
@@ -350,6 +358,21 @@ def _live_objects(runtime: Any) -> dict[str, Any]:
     return {name: value for name, value in object_by_name.items() if not isinstance(value, str | int | float | None)}
 
 
+def _changed_messages(before: list[tuple[Any, dict[str, Any]]], messages: list[Any]) -> list[list[Any]]:
+    """Return ``[index, message, is_edited]`` for each message that differs from `before`. Journals store this form.
+
+    `before` has each earlier message with a copy of its attributes. `is_edited` is True if the same object has changed,
+    and False if the message was added or has replaced another.
+    """
+    changed = []
+    for index, message in enumerate(messages):
+        earlier, attributes = before[index] if index < len(before) else (None, None)
+        is_same_object = index < len(before) and message is earlier
+        if not is_same_object or getattr(message, "__dict__", {}) != attributes:
+            changed.append([index, message, is_same_object])
+    return changed
+
+
 def _apply_message_changes(messages: list[Any], changed: list[Any], size: int) -> None:
     """Apply the changes that `ToolStep._recording_message_changes` has recorded. `size` is the list's new length."""
     del messages[size:]
@@ -357,7 +380,7 @@ def _apply_message_changes(messages: list[Any], changed: list[Any], size: int) -
         if is_edited:
             vars(messages[index]).update(vars(message), id=messages[index].id)
         else:
-            messages[index : index + 1] = [message]
+            messages[index : index + 1] = [message]  # This appends if the index is past the end.
 
 
 def _with_message_ids(result: Any) -> Any:
@@ -393,6 +416,7 @@ class _ErrorWatcher(BaseCallbackHandler):
 
         LangChain has no callback for the errors that a tool handles itself. The copy handles them as LangChain would.
         """
+        # This option of LangChain is False, True, the text of the result, or a function that returns that text.
         handle = tool and tool.handle_tool_error
 
         def note(error: ToolException) -> Any:
@@ -405,7 +429,8 @@ class _ErrorWatcher(BaseCallbackHandler):
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
         if self._running is None:  # Ignore other tools that the tool calls.
-            self._running, self.last = run_id, None
+            self._running = run_id
+            self.last = None
 
     def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
         if run_id == self._running:

@@ -81,15 +81,19 @@ class Answers:
     def __init__(
         self, config: RunnableConfig, caller_by_index: dict[int, str] | None = None, *, discards: bool = False
     ) -> None:
-        self._config, self._options, self._discards = config, checked_configurable(config), discards
+        self._config = config
+        self._configurable = checked_configurable(config)
+        self._discards = discards
         self._node_name = config["metadata"]["langgraph_node"]
-        self._scratchpad, saver = self._options[SCRATCHPAD], self._options.get(CONFIG_KEY_CHECKPOINTER)
+        self._scratchpad = self._configurable[SCRATCHPAD]
+        saver = self._configurable.get(CONFIG_KEY_CHECKPOINTER)
         questions_by_task = (
             saver.questions if isinstance(saver, ScratchSaver | ThreadSaver | NodeSaver) else Questions()
         )
         # A task's namespace ends in ``NODE:TASK_ID``.
         self.task = config["metadata"]["langgraph_checkpoint_ns"].rpartition(":")[2]
-        self._question_by_index, self._is_of_step = questions_by_task.get(self.task, {}), caller_by_index is not None
+        self._question_by_index = questions_by_task.get(self.task, {})
+        self._is_of_step = caller_by_index is not None
         self._key_prefix = key_prefix()
         self._caller_by_index = {} if caller_by_index is None else caller_by_index
         self._used_indexes: set[int] = set()
@@ -104,7 +108,8 @@ class Answers:
         release up to 0.2.0, which did not match answers, has come this far.
         """
         code_point = [self._node_name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
-        if not self._question_by_index or (is_hosted() and not takes_new_path(code_point)):
+        is_resumed = bool(self._question_by_index)
+        if not is_resumed or (is_hosted() and not takes_new_path(code_point)):
             yield self._config
             return
         self._is_matching = True
@@ -127,9 +132,11 @@ class Answers:
         no longer applies, as may happen in a fork.
         """
         index_by_mark = {self._mark(index): index for index in range(len(self._scratchpad.resume))}
-        if are_valid := set(marks) <= {self._key_prefix, *index_by_mark}:
-            self._used_indexes |= {index for mark, index in index_by_mark.items() if mark in marks}
-        return are_valid
+        valid_marks = {self._key_prefix, *index_by_mark}
+        if not valid_marks.issuperset(marks):
+            return False
+        self._used_indexes |= {index for mark, index in index_by_mark.items() if mark in marks}
+        return True
 
     def _mark(self, index: int) -> str:
         """Return a stable identifier of an answer, for the record of the tool call that uses it.
@@ -141,8 +148,11 @@ class Answers:
 
     def unused(self) -> list[Any]:
         """Return a list with the newest answer if the task has not used it, or else an empty list."""
-        answers = self._scratchpad.resume if self._is_matching else []
-        return [] if len(answers) - 1 in self._used_indexes else answers[-1:]
+        if not self._is_matching:
+            return []
+        answers = self._scratchpad.resume
+        newest_index = len(answers) - 1
+        return [] if newest_index in self._used_indexes else answers[-1:]
 
     def check(self) -> None:
         """Warn that people are asked again, if the task was interrupted without having used its newest answer.
@@ -151,7 +161,8 @@ class Answers:
             WorkflowDefinitionError: that has happened `_MAX_UNUSED_ANSWERS` times in a row.
         """
         # Count the answers after the last one that was used.
-        unused_count = 0 if self.is_checked else len(self._scratchpad.resume) - 1 - max(self._used_indexes, default=-1)
+        first_unused_index = max(self._used_indexes, default=-1) + 1
+        unused_count = 0 if self.is_checked else len(self._scratchpad.resume) - first_unused_index
         run = workflow_run()
         # A retry of the run may come with fixed code, so do not fail again before there is a new outcome.
         is_retried = not is_hosted() and run is not None and not run.has_new_outcome
@@ -174,19 +185,28 @@ class Answers:
         `GraphInterrupt`.
         """
         # LangGraph does not pass the question to the counter, so read it from the frame of ``interrupt(value)``.
-        question, answers = digest_of(sys._getframe(1).f_locals["value"], as_shown=True), self._scratchpad.resume
+        question = digest_of(sys._getframe(1).f_locals["value"], as_shown=True)
+        answers = self._scratchpad.resume
         with self._lock:
             index = self._take(question)
             # ``Command(resume=value)`` names no interrupt. LangGraph keeps that value apart, and True consumes it.
             if index is None and (unaddressed_answer := self._scratchpad.get_null_resume(True)) is not None:
                 answers.append(unaddressed_answer)
                 index = self._take(question)
-            if index is None and self._discards and (unused := set(range(len(answers))) - self._used_indexes):
-                del answers[min(unused) :]
-                if not self.is_checked:
-                    self._warn()
+            if index is None and self._discards:
+                self._discard_unused_answers()
             self._send([(RESUME, answers)])
             return len(answers) if index is None else index
+
+    def _discard_unused_answers(self) -> None:
+        """Delete the task's first unused answer and all later ones; see the argument `discards`."""
+        answers = self._scratchpad.resume
+        unused_indexes = set(range(len(answers))) - self._used_indexes
+        if not unused_indexes:
+            return
+        del answers[min(unused_indexes) :]
+        if not self.is_checked:
+            self._warn()
 
     def _take(self, question: str) -> int | None:
         """Use up the first answer that fits the digest of a question, and return its index, or None if none fits.
@@ -196,10 +216,16 @@ class Answers:
         """
         # The asker is the running tool, or else the tool call whose middleware is running. It is empty for the node's
         # own code.
-        asker = running_call_name() or (call.record_id if (call := current_requested_call.get()) else "")
+        running_tool = running_call_name()
+        requested_call = current_requested_call.get()
+        asker = running_tool or ("" if requested_call is None else requested_call.record_id)
         for index in range(len(self._scratchpad.resume)):
-            fits = index not in self._used_indexes and self._question_by_index.get(index, question) == question
-            if fits and self._caller_by_index.setdefault(index, asker) in (asker, running_call_name()):
+            is_for_question = self._question_by_index.get(index, question) == question
+            if index in self._used_indexes or not is_for_question:
+                continue
+            # An answer that has no owner yet becomes the asker's.
+            owner = self._caller_by_index.setdefault(index, asker)
+            if owner in (asker, running_tool):
                 note_for_call("answers", self._mark(index))
                 self._used_indexes.add(index)
                 return index
@@ -210,7 +236,7 @@ class Answers:
 
         ``interrupt()`` writes only the answers up to the one that it returns, which would lose the later ones.
         """
-        self._options[SEND](
+        self._configurable[SEND](
             [(RESUME, list(self._scratchpad.resume)) if write[0] == RESUME else write for write in writes]
         )
 
@@ -231,7 +257,8 @@ class _Matching(Runnable[Any, Any]):
 
     async def ainvoke(self, input: Any, config: Any = None, **kwargs: Any) -> Any:
         discards = isinstance(config["configurable"].get(CONFIG_KEY_CHECKPOINTER), ThreadSaver)
-        with (answers := Answers(config, discards=discards)).matching() as matching_config:
+        answers = Answers(config, discards=discards)
+        with answers.matching() as matching_config:
             return await joining_tools(self._node.ainvoke(input, matching_config, **kwargs), answers.task)
 
 
@@ -249,7 +276,7 @@ def without_matching(node: Any) -> Any:
 
 
 def _call_graph(_: str, method: Callable[..., Any], graph: Pregel, /, *args: Any, **options: Any) -> Any:
-    """Call a method of a graph on a copy whose nodes match their answers. The callback for `intercepting_graphs`."""
+    """Call a method of a graph on a copy whose nodes match their answers, for `intercepting_graphs`."""
     graph = copy.copy(graph)
     graph.nodes = matching_nodes(graph)
     return method(graph, *args, **options)

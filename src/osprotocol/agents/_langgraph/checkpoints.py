@@ -67,11 +67,13 @@ class CheckpointLog:
         """Add a checkpoint. `parent` is the previous one's id, and `changed` names the channels that differ."""
         channels = {}
         for name, value in checkpoint["channel_values"].items():
-            version, cached = checkpoint["channel_versions"].get(name), self._last_packed.get((namespace, name))
-            # Reuse the packed value while the channel's version is unchanged. The pair is (version, packed value).
-            if name in changed or cached is None or cached[0] != version:
-                cached = self._last_packed[namespace, name] = (version, self._pack_channel(name, value))
-            channels[name] = cached[1]
+            version = checkpoint["channel_versions"].get(name)
+            last_version, packed = self._last_packed.get((namespace, name), (None, None))
+            # Reuse the packed value while the channel's version is unchanged.
+            if packed is None or name in changed or last_version != version:
+                packed = self._pack_channel(name, value)
+                self._last_packed[namespace, name] = (version, packed)
+            channels[name] = packed
         digests = {"checkpoint": self._store({**checkpoint, "channel_values": {}}), "metadata": self._store(metadata)}
         location = {"namespace": namespace, "id": checkpoint["id"], "parent": parent}
         self.entries.append({**location, **digests, "channels": channels, "changed": list(changed)})
@@ -92,7 +94,8 @@ class CheckpointLog:
             saved: the checkpoint, with its metadata and pending writes.
             deltas: the names of the delta channels.
         """
-        namespace, checkpoint = saved.config["configurable"].get("checkpoint_ns", ""), saved.checkpoint
+        namespace = saved.config["configurable"].get("checkpoint_ns", "")
+        checkpoint = saved.checkpoint
         parent = saved.parent_config["configurable"]["checkpoint_id"] if saved.parent_config else None
         absent_channels = sorted(name for name in deltas if name not in checkpoint["channel_values"])
         # Instead of copying all ancestors, make up a single parent that has the seeds of the absent delta channels and
@@ -107,15 +110,16 @@ class CheckpointLog:
                 "channel_values": seeds,
                 "channel_versions": versions,
             }
-            self.put(namespace, None, synthetic_parent, {"source": "loop", "step": saved.metadata["step"] - 1}, seeds)
-            # LangGraph returns each write as (task id, channel, value).
-            writes = [write[1:] for history in histories.values() for write in history["writes"]]
-            self.put_writes(namespace, parent, writes, parent, "")
-        self.put(namespace, parent, checkpoint, saved.metadata, checkpoint["channel_versions"])
-        # Pending writes come without their task's path, by which checkpointers sort them. A padded number keeps their
-        # order.
+            metadata = {"source": "loop", "step": saved.metadata["step"] - 1}
+            self.put(namespace, parent=None, checkpoint=synthetic_parent, metadata=metadata, changed=seeds)
+            writes = [(channel, value) for history in histories.values() for _task, channel, value in history["writes"]]
+            self.put_writes(namespace, parent, writes, task=parent, path="")
+        self.put(namespace, parent, checkpoint, saved.metadata, changed=checkpoint["channel_versions"])
+        # Pending writes are (task id, channel, value). They come without their task's path, by which checkpointers sort
+        # them. A padded number keeps their order.
         for number, (task, group) in enumerate(groupby(saved.pending_writes or (), lambda write: write[0])):
-            self.put_writes(namespace, checkpoint["id"], [write[1:] for write in group], task, f"{number:06}")
+            writes = [(channel, value) for _task, channel, value in group]
+            self.put_writes(namespace, checkpoint["id"], writes, task=task, path=f"{number:06}")
 
     async def apply(self, saver: BaseCheckpointSaver, configurable: dict[str, Any], start: int = 0) -> None:
         """Repeat the logged calls on `saver`, beginning with the entry at the index `start`.

@@ -89,15 +89,15 @@ def _patch_graph_methods() -> None:
 
 
 def _patch_method(name: str) -> None:
-    @wraps(method := getattr(Pregel, name))
+    method = getattr(Pregel, name)
+
+    @wraps(method)
     def call(*args: Any, **options: Any) -> Any:
         if (observer := _observer.get()) is not None:
             # The first argument is the graph itself.
             observer(args[0])
-        return (
-            method(*args, **options)
-            if (interceptor := _interceptor.get()) is None
-            else interceptor(name, method, *args, **options)
-        )
+        if (interceptor := _interceptor.get()) is not None:
+            return interceptor(name, method, *args, **options)
+        return method(*args, **options)
 
     setattr(Pregel, name, call)

@@ -113,10 +113,10 @@ def hand_over(question: Ask) -> None:
 
     Return without effect if the call cannot be handed over, in which case `Durable` raises an error.
     """
-    task = _call_in_step.get()
-    # If there is a `caller()`, the tool has already begun, and the question comes from an agent inside it.
-    if task is not None and not running_call_name():
-        task.question = question
+    call_state = _call_in_step.get()
+    # If a tool is running, the call has already begun, and the question comes from an agent inside it.
+    if call_state is not None and not running_call_name():
+        call_state.question = question
         raise _NeedsPeople
 
 
@@ -146,52 +146,59 @@ class AgentTools:
         """Run one tool call as a step, then in hosted code if it was handed over. Return the node's update."""
         if (call := _tool_call_in(node_input)) is None:
             return await self.as_step(self._call_tools, node_input, config)
-        task = self._call_state(call["name"], config)
-        if task.handover is None:
-            settings = settings_of(self.agent.tools, task.tool, function_of(self.node.tools_by_name.get(task.tool)))
+        call_state = self._call_state(call["name"], config)
+        if call_state.handover is None:
+            function = function_of(self.node.tools_by_name.get(call_state.tool))
+            settings = settings_of(self.agent.tools, call_state.tool, function)
             # The node's step does not wait for the limit. After the handover, the step of each try does.
             has_limit = settings.pop("limit", None) is not None
-            try_in_step = partial(self._try_in_step, task, has_limit=has_limit)
+            try_in_step = partial(self._try_in_step, call_state, has_limit=has_limit)
             update = await self.as_step(try_in_step, node_input, config, settings)
             if not (isinstance(update, dict) and _HANDOVER in update):
                 return _as_update(update, call) if settings.get("at_most_once") else update
-            task.handover = self._build_handover(task, **update[_HANDOVER])
-        return await self._run_handed_over(task.tool, task.handover, node_input, config)
+            call_state.handover = self._build_handover(call_state, **update[_HANDOVER])
+        return await self._run_handed_over(call_state.tool, call_state.handover, node_input, config)
 
     def _call_state(self, tool: str, config: RunnableConfig) -> _ToolCallState:
         """Return the state of the call that a config belongs to, creating it on the node's first execution."""
         recorded = record_of(self.name, location_of(config))
-        task = _ToolCallState(tool, is_from_old_release=recorded is not None and recorded.format < STOPPED_WORK)
-        return this_run().local(_ToolCallStates).setdefault(config["configurable"]["checkpoint_ns"], task)
+        call_state = _ToolCallState(tool, is_from_old_release=recorded is not None and recorded.format < STOPPED_WORK)
+        return this_run().local(_ToolCallStates).setdefault(config["configurable"]["checkpoint_ns"], call_state)
 
     async def _call_tools(self, node_input: Any, config: RunnableConfig) -> Any:
         return await node_tools.get().invoke(self.node, node_input, config)
 
     async def _try_in_step(
-        self, task: _ToolCallState, node_input: Any, config: RunnableConfig, *, has_limit: bool
+        self, call_state: _ToolCallState, node_input: Any, config: RunnableConfig, *, has_limit: bool
     ) -> Any:
         """Run the call as the body of its step. Return the node's update, or a `_HANDOVER` result if it must leave."""
         visit = node_tools.get().calls.visit
-        if not (has_limit or self.agent.always_asks(task.tool)):
-            on_subagent = partial(self._begin_subagent, task, visit.call_record("subagent"))
-            with suppress(_NeedsPeople), setting(_call_in_step, task), self._observing(task.tool, on_subagent):
+        must_hand_over = has_limit or self.agent.always_asks(call_state.tool)
+        if not must_hand_over:
+            on_subagent = partial(self._begin_subagent, call_state, visit.call_record("subagent"))
+            # `_NeedsPeople` leaves this block without a result, and the handover below follows.
+            with (
+                suppress(_NeedsPeople),
+                setting(_call_in_step, call_state),
+                self._observing(call_state.tool, on_subagent),
+            ):
                 return await self._call_tools(node_input, config)
         # A worker of release 0.4.0 does not know handovers, and would execute the call again.
         this_run().require_format(STOPPED_WORK)
         key = str(visit.key).removeprefix(key_prefix())  # A fork of the run has another prefix.
-        return {_HANDOVER: {"key": key, "has_question": task.question is not None}}
+        return {_HANDOVER: {"key": key, "has_question": call_state.question is not None}}
 
     def _observing(self, tool: str, observer: Callable[[Pregel], None]) -> AbstractContextManager[None]:
         """Return a context that passes each called graph to `observer`, if the tool is declared to run a subagent."""
         return observing_graphs(observer) if tool in self.agent.agents else nullcontext()
 
-    def _begin_subagent(self, task: _ToolCallState, record: CallRecord, subagent: Pregel) -> None:
+    def _begin_subagent(self, call_state: _ToolCallState, record: CallRecord, subagent: Pregel) -> None:
         """Hand the call over if the subagent that is about to start may ask for an approval.
 
         If an earlier execution has already started a subagent inside this step, the call stays in the step, because the
         subagent's tool calls would get other idempotency keys outside. The stored `record` remembers that.
         """
-        has_begun = task.is_from_old_release or record.fields
+        has_begun = call_state.is_from_old_release or record.fields
         if not has_begun and may_ask_people(subagent):
             raise _NeedsPeople
         if not record.fields:
@@ -203,14 +210,14 @@ class AgentTools:
         # This runs in the context of the tool that calls the subagent, so the variable needs no reset.
         _bypass_guard.set(_PolicyBypassGuard(self.agent, self.node) if agent_of(subagent) is None else None)
 
-    def _build_handover(self, task: _ToolCallState, *, key: str, has_question: bool) -> Handover:
+    def _build_handover(self, call_state: _ToolCallState, *, key: str, has_question: bool) -> Handover:
         """Build the handover from a step's result. A replay lacks the original question, and uses `Ask()`."""
         return Handover(
             node=self.agent.guard(self.node),
             rules=self.run.rules,
             at_most_once=self.name in self.run.at_most_once,
             key=complete_key(key, key_prefix()),
-            question=(task.question or Ask()) if has_question else None,
+            question=(call_state.question or Ask()) if has_question else None,
         )
 
     async def _run_handed_over(
@@ -234,9 +241,8 @@ class AgentTools:
         except GraphInterrupt as interruption:
             # `run_graph` sorts the interrupts by location, so that it asks in the same order in every pass.
             for raised in interruption.args[0]:
-                self.run.location_by_interrupt_id.setdefault(
-                    raised.id, location
-                )  # A subagent's node may have set it already.
+                # A subagent's node may have set the location already.
+                self.run.location_by_interrupt_id.setdefault(raised.id, location)
             raise
         except Exception:
             # LangGraph cancels the other tool calls when one fails, so let them finish first.

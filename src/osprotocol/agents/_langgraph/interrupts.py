@@ -36,7 +36,8 @@ async def ask_for_answers(
         content: data that distinguishes this call of the graph from concurrent ones, such as its input.
         rules: the approvers and the timeout of each request.
     """
-    ctx, key = current_context(), f"interrupt {round}"
+    ctx = current_context()
+    key = f"interrupt {round}"
 
     async def ask(interrupt: Interrupt) -> Any:
         # The id of an interrupt differs in each pass, so a replay recognizes the request by its question.
@@ -67,16 +68,10 @@ async def _ask_for_answer(ctx: Context, rules: ApprovalConfig, interrupt: Interr
         ]
         return {"decisions": await asyncio.gather(*pending_reviews)}
     if isinstance(value, dict) and value.get("type") == "tool_approval":
-        # A decision is allowed if its name occurs as a string anywhere in the response schema. The None below means
-        # that no schema for edited arguments is known.
+        # A decision is allowed if its name occurs as a string anywhere in the response schema.
         schema_text = to_json(interrupt.response_schema).decode()
-        return await _review(
-            ctx,
-            rules,
-            value,
-            [choice for choice in ("approve", "edit", "respond") if f'"{choice}"' in schema_text],
-            None,
-        )
+        allowed = [choice for choice in ("approve", "edit", "respond") if f'"{choice}"' in schema_text]
+        return await _review(ctx, rules, value, allowed, schema=None)
     prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
     schema: Any = interrupt.response_schema or {}
     answer_type: Any = Annotated[JsonValue, WithJsonSchema(_inline_references(schema, schema))] if schema else Any
@@ -100,22 +95,25 @@ def _inline_references(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
     own_keywords = {
         key: _inline_references(subschema, root, seen)
         for key, subschema in part.items()
-        if key != "$defs"
-        and not (key == "$ref" and isinstance(subschema, str))
-        and not _is_discriminator(key, subschema)
+        if not _is_about_references(key, subschema)
     }
     reference = part.get("$ref")
     target = None if reference in seen else resolve_reference(reference, root)
-    return (
-        _inline_references(target, root, (*seen, part["$ref"])) | own_keywords
-        if isinstance(target, dict)
-        else own_keywords
-    )
+    if not isinstance(target, dict):
+        return own_keywords
+    return _inline_references(target, root, (*seen, part["$ref"])) | own_keywords
 
 
-def _is_discriminator(key: str, value: Any) -> bool:
-    """Return whether an entry is the ``discriminator`` keyword, which refers to ``$defs``, and not a property."""
-    return key == "discriminator" and isinstance(value, dict) and "propertyName" in value
+def _is_about_references(key: str, value: Any) -> bool:
+    """Return whether an entry of a schema is a keyword that inlining makes obsolete.
+
+    A property may also be named ``$ref`` or ``discriminator``, so the value is checked too.
+    """
+    if key == "$ref":
+        return isinstance(value, str)
+    if key == "discriminator":  # This keyword refers to ``$defs``.
+        return isinstance(value, dict) and "propertyName" in value
+    return key == "$defs"
 
 
 def _shortened(prompt: str) -> str:

@@ -47,7 +47,8 @@ class Visit:
         key: the idempotency key; None until the first execution has begun or was found in the journal.
         is_from_old_release: whether release 0.2.0 may have executed the visit. There, each execution had its own key,
             which all its tools shared.
-        guard: notices when an execution no longer asks a question that a person has answered.
+        guard: notices when an execution no longer asks a question that a person has answered; see
+            `skipped_answers.py`.
         _key_prefix: the prefix of all keys of this run.
         _inherits_key: whether the current execution uses the key of an earlier one.
         _replayed_record: the journal's record of the current execution, as long as that is replayed and not executed.
@@ -55,7 +56,8 @@ class Visit:
 
     def __init__(self) -> None:
         self._key_prefix = key_prefix()
-        self.executions, self._inherits_key = 0, False
+        self.executions = 0
+        self._inherits_key = False
         self.key: str | None = None
         self.is_from_old_release = False
         self.guard = AnswerGuard()
@@ -70,18 +72,17 @@ class Visit:
         self.executions += 1
         self._replayed_record = record = record_of(name, call, content)
         recorded_key = None if record is None else record.idempotency_key
-        # Old releases only: if release 0.2.0 may have come this far, keep the keys that it used.
-        differs_from_old_release = has_tools or self.executions > 1
-        if differs_from_old_release and not takes_new_path(
-            [name, call, self.executions], is_recorded=recorded_key is not None
-        ):
-            self.key, self.is_from_old_release = None, True
-        self.key, self._inherits_key = self.key or recorded_key, self.key is not None
+        if self._must_keep_old_keys(name, call, has_tools=has_tools, is_recorded=recorded_key is not None):
+            self.key = None
+            self.is_from_old_release = True
+        self._inherits_key = self.key is not None
+        self.key = self.key or recorded_key
 
     def enter(self) -> AgentStep:
         """Make the running step use the visit's idempotency key, and return the step."""
         step = agent_step()
-        self.key = key = str(self.key) if self._inherits_key else step.idempotency_key
+        key = str(self.key) if self._inherits_key else step.idempotency_key
+        self.key = key
 
         def find_key() -> str:
             # Code that reads the key is presumably about to cause an effect.
@@ -110,6 +111,12 @@ class Visit:
         if key := step_result.get("key"):
             self.key = complete_key(key, self._key_prefix)
 
+    def _must_keep_old_keys(self, name: str, call: object, *, has_tools: bool, is_recorded: bool) -> bool:
+        """Old releases only: return whether 0.2.0 may have come as far as this execution, and gave it other keys."""
+        if self.executions == 1 and not has_tools:
+            return False  # That release gave such an execution the same key.
+        return not takes_new_path([name, call, self.executions], is_recorded=is_recorded)
+
 
 @dataclass
 class RequestedCall:
@@ -129,6 +136,12 @@ class RequestedCall:
     record: CallRecord
     used: dict[str, list[Any]] = field(default_factory=dict)
     is_finished: bool = False
+
+    @property
+    def invocation_names(self) -> Collection[str]:
+        """The names that the invocations of this call have got, in this execution or in an earlier one."""
+        names: Collection[str] = self.record.fields.get("keys", ())
+        return names
 
 
 current_requested_call: ContextVar[RequestedCall | None] = ContextVar("osprotocol_langgraph_model_call", default=None)
@@ -219,15 +232,21 @@ class NodeCalls(BaseCallbackHandler):
     @contextmanager
     def keyed(self) -> Iterator[None]:
         """Enter the visit in the running step, and give each call in the block its own idempotency key."""
-        visit, step, key_readers = self.visit, self.visit.enter(), set[str]()
+        visit = self.visit
+        step = visit.enter()
+        key_readers: set[str] = set()
 
         def find_key() -> str:
             self._note_effect()
-            key_readers.add(name := running_call_name())
-            if visit.is_from_old_release and len(key_readers) > 1:
+            name = running_call_name()
+            if not visit.is_from_old_release:
+                return f"{visit.key}:{name}" if name else str(visit.key)
+            # Old releases only: all calls share the visit's key, which matters once a second call reads it.
+            key_readers.add(name)
+            if len(key_readers) > 1:
                 text = f"the calls in {step.name!r} share one idempotency key, since release 0.2.0 began that node"
                 warn(f"{text}; check that each had its effect", in_steps=True)
-            return f"{visit.key}:{name}" if name and not visit.is_from_old_release else str(visit.key)
+            return str(visit.key)
 
         step.use_keys(find_key)
         with setting(_current_calls, self), setting(_current_invocation, None):
@@ -241,40 +260,44 @@ class NodeCalls(BaseCallbackHandler):
         that it repeats. `id` and `task` are as in `_Invocation`.
         """
         self._note_effect()
-        # `owner` is the requested call that this invocation directly belongs to, if any. If it is for the same tool,
-        # this invocation is one of its tries.
-        call_digest, owner = (
-            digest_of([running_call_name(), tool, arguments]),
-            None if running_call_name() else current_requested_call.get(),
-        )
-        is_try = owner is not None and owner.tool_call["name"] == tool
-
-        def is_free(name: str) -> bool:
-            # The name may belong to another requested call, even to a finished one that this execution skips.
-            if any(
-                name in other_call.record.fields.get("keys", ())
-                for other_call in self.requested_by_record_id.values()
-                if other_call is not owner
-            ):
-                return False
-            # Within this execution, only a further try or the repetition of a failed call may reuse a name.
-            if earlier_call := self._by_name.get(name):
-                return is_try or (earlier_call.has_failed and earlier_call.id == id)
-            return self._task_by_name.get(name, task) == task
-
+        outer_name = running_call_name()
+        call_digest = digest_of([outer_name, tool, arguments])
+        # A call inside another tool belongs to that tool, and not directly to the model's request.
+        owner = None if outer_name else current_requested_call.get()
+        candidates = (digest_of_text(f"{call_digest} {number}") for number in count())
         with self._lock:
-            name = next(filter(is_free, (digest_of_text(f"{call_digest} {number}") for number in count())))
+            name = next(name for name in candidates if self._is_free(name, owner, tool=tool, id=id, task=task))
             # A record for a name that is new in this execution means that the tool finished in an earlier one.
             is_repeated = name not in self._by_name and self.visit.call_record(name).fields
             call = self._by_name[name] = _Invocation(name, _running_invocation(), id, task)
             if owner is not None:
-                owner.record.update(keys=sorted({name, *owner.record.fields.get("keys", ())}))
+                owner.record.update(keys=sorted({name, *owner.invocation_names}))
         if is_repeated:
             text = f"the tool {tool!r} had finished, but runs again with the code that calls it"
             warn(f"{text}; use the idempotency key, or make a ToolNode a node of its own", in_steps=True)
         return call
 
-    def next_number(self, kind: str, counter: Callable[[], int], skip: Callable[[], Any] = list) -> int:
+    def _is_free(self, name: str, owner: RequestedCall | None, *, tool: str, id: str | None, task: str) -> bool:
+        """Return whether a new invocation may take a name. `owner` is the requested call that it belongs to, if any.
+
+        A wrong True makes two calls share an idempotency key, so one effect may be lost. A wrong False gives a repeated
+        call a new key, so its effect may happen twice.
+        """
+        # The name belongs to another requested call, perhaps to a finished one that this execution skips.
+        for requested in self.requested_by_record_id.values():
+            if requested is not owner and name in requested.invocation_names:
+                return False
+
+        # This execution has used the name, so only a repetition of that invocation may take it.
+        if earlier := self._by_name.get(name):
+            is_further_try = owner is not None and owner.tool_call["name"] == tool
+            repeats_failed_call = earlier.has_failed and earlier.id == id
+            return is_further_try or repeats_failed_call
+
+        # An earlier execution may have reserved the name for a task of an inner graph; see `reserve_names`.
+        return name not in self._task_by_name or self._task_by_name[name] == task
+
+    def next_number(self, kind: str, counter: Callable[[], int], skip: Callable[[], Any] = lambda: None) -> int:
         """Return the next number from `counter` for a task or subgraph, passing over numbers that calls have used.
 
         Results of tasks and subgraphs are found by number, so reusing the number of a skipped call would return that
@@ -307,6 +330,8 @@ class NodeCalls(BaseCallbackHandler):
             if call.is_finished and ids.count(call.tool_call["id"]) == 1
         ]
 
+    # ------------------------------------------------- overrides of `BaseCallbackHandler`, which LangChain calls
+
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
         # A checkpoint namespace ends in ``:<task id>``.
         task = kwargs["metadata"].get("langgraph_checkpoint_ns", "").rpartition(":")[2]
@@ -317,7 +342,10 @@ class NodeCalls(BaseCallbackHandler):
     def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
         record = self.visit.call_record(self.running[run_id].name)
         # A requested call commits its result next, which makes this update durable too.
-        (record.update if current_requested_call.get() else record.commit)(finished=True)
+        if current_requested_call.get():
+            record.update(finished=True)
+        else:
+            record.commit(finished=True)
         self.running.pop(run_id).ended.set_result(None)
 
     def on_tool_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
@@ -339,7 +367,9 @@ async def joining_tools(node: Awaitable[Any], task: str | None = None) -> Any:
     try:
         return await node
     except GraphInterrupt:
-        running = [] if (calls := _current_calls.get()) is None else list(calls.running.values())
-        if ends := [asyncio.wrap_future(call.ended) for call in running if task in (None, call.task)]:
+        calls = _current_calls.get()
+        running = [] if calls is None else list(calls.running.values())
+        ends = [asyncio.wrap_future(call.ended) for call in running if task is None or call.task == task]
+        if ends:
             await asyncio.wait(ends, timeout=_TOOL_WAIT_TIMEOUT_S)
         raise

@@ -5,14 +5,14 @@ the scheduling, and `NodeStep` in `steps.py` executes or replays each piece of u
 
 In a compiled graph, a node's ``bound`` is the runnable with the user's code, and its ``writers`` run afterward to apply
 the update and follow the edges. An *entrypoint* is a graph of LangGraph's functional API: one function that calls
-tasks.
+tasks. *Hosted code* runs in `ctx.host` outside any step, so a replay executes it again.
 """
 
 from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import partial, wraps
@@ -39,7 +39,15 @@ from osprotocol.agents._langgraph.retries import without_delays
 from osprotocol.agents._langgraph.savers import is_on_loop
 from osprotocol.agents._langgraph.sending import GraphTranscript
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
-from osprotocol.agents._langgraph.steps import GraphRun, Invoke, NodeStep, as_async, location_of, parent_location
+from osprotocol.agents._langgraph.steps import (
+    GraphRun,
+    Invoke,
+    NodeStep,
+    StepDefinition,
+    as_async,
+    location_of,
+    parent_location,
+)
 from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.agents._langgraph.values import GraphCodec
@@ -74,16 +82,18 @@ class _Async(Runnable[Any, Any]):
 
 
 def _with_records(node: Any) -> Any:
-    """Return a runnable in which each `ToolNode` that receives the node's input records its calls; see `tools.py`.
+    """Return a runnable in which each `ToolNode` that receives the node's input records the results of its calls.
 
-    This looks inside bindings, fallbacks and the first element of a sequence, as in ``tools.with_fallbacks([...])``.
+    If the node runs again, it then skips the finished calls. `node_tools` (`tools.py`) is the context variable in which
+    the running step provides the recorder. This looks inside bindings, fallbacks and the first element of a sequence,
+    as in ``tools.with_fallbacks([...])``.
     """
     if isinstance(node, ToolNode):
         return _Async(lambda state, config: node_tools.get().invoke(node, state, config))
     if isinstance(node, RunnableBindingBase | RunnableWithFallbacks | RunnableSequence):
-        parts = {
-            name: _with_records(part) for name, part in node if name in ("bound", "runnable", "fallbacks", "first")
-        }
+        inner_fields = ("bound", "runnable", "fallbacks", "first")
+        # Iterating over a pydantic model yields the names and values of its fields.
+        parts = {name: _with_records(part) for name, part in node if name in inner_fields}
         return node.model_copy(update=parts)
     return list(map(_with_records, node)) if isinstance(node, list | tuple) else node
 
@@ -114,73 +124,79 @@ class GraphRewriter:
         self.has_breakpoints |= bool(graph.interrupt_before_nodes or graph.interrupt_after_nodes)
         message_state_keys = outer_keys | message_keys(graph)
         nodes = {name: self._rewrite_node(graph, name, prefix, message_state_keys) for name in graph.nodes}
-        store, cache = graph.store and StepStore(graph.store), graph.cache and _StepCache(graph.cache)
+        store = graph.store and StepStore(graph.store)
+        cache = graph.cache and _StepCache(graph.cache)
         return graph.copy({"nodes": nodes, "store": store, "cache": cache})
 
     def _rewrite_node(self, graph: Graph, name: str, prefix: str, message_state_keys: frozenset[str]) -> Any:
         """Return a copy of the node `name` whose code and conditional edges run as steps."""
-        node, full_name = graph.nodes[name], prefix + name
+        node = graph.nodes[name]
+        full_name = prefix + name
         edge_numbers = count(1)
-        changes: dict[str, Any] = {
-            "writers": [
-                self._rewrite_edge(writer, full_name, edge_numbers, message_state_keys) for writer in node.writers
-            ]
-        }
-        invoke: Invoke
+        writers = [self._rewrite_edge(writer, full_name, edge_numbers, message_state_keys) for writer in node.writers]
+        changes: dict[str, Any] = {"writers": writers}
         if name == START:
             return node.copy(changes)
         if isinstance(node.bound, Pregel):
             subgraph = self.rewrite(node.bound, f"{full_name}.", message_state_keys)
-            return node.copy(
-                {**changes, "bound": _Async(partial(_run_subgraph, subgraph), subgraph), "subgraphs": [subgraph]}
-            )
-        if _is_entrypoint(graph):
+            changes["bound"] = _Async(partial(_run_subgraph, subgraph), subgraph)
+            changes["subgraphs"] = [subgraph]
+        elif _is_entrypoint(graph):
             self.has_entrypoint = True
-            invoke = partial(self._run_entrypoint, node.bound, prefix)
+            changes["bound"] = _Async(partial(self._run_entrypoint, node.bound, prefix))
         else:
             self.step_names.add(full_name)
             # The durable delay (`retries.py`) is waited out inside the next try, so it would count toward the node's
             # timeout. A node with a timeout therefore keeps LangGraph's own delays.
-            policies = () if node.timeout else node.retry_policy or graph.retry_policy
-            changes |= {"retry_policy": without_delays(policies)} if policies else {}
-            invoke = self._node_invoker(
-                graph, name, prefix, partial(self._run_step, full_name, message_state_keys, policies)
-            )
-        return node.copy({**changes, "bound": _Async(invoke)})
+            policies = () if node.timeout else (node.retry_policy or graph.retry_policy)
+            if policies:
+                changes["retry_policy"] = without_delays(policies)
+            definition = StepDefinition(full_name, policies, message_state_keys)
+            changes["bound"] = _Async(self._node_invoker(graph, name, prefix, definition))
+        return node.copy(changes)
 
-    def _node_invoker(self, graph: Graph, name: str, prefix: str, step: Callable[..., Awaitable[Any]]) -> Invoke:
-        """Return the function that runs an ordinary node through `step`, which is a partial of `_run_step`.
+    def _node_invoker(self, graph: Graph, name: str, prefix: str, definition: StepDefinition) -> Invoke:
+        """Return the function that LangGraph is to call in place of the ordinary node `name`.
 
-        If the graph is an agent with `Durable`, that middleware's options apply to its model and tool nodes.
+        If the graph is a LangChain agent with the middleware `Durable` (`agents/langchain.py`), that middleware's step
+        options apply to its model and tool nodes.
         """
-        node, agent = graph.nodes[name].bound, agent_of(graph)
+        node = graph.nodes[name].bound
+        agent = agent_of(graph)
         if isinstance(node, ToolNode):
-            step = partial(step, tools=node)
+            definition = replace(definition, tools=node)
             if agent is not None:
                 return AgentTools(
-                    self._run, prefix + name, agent, node, step, partial(self._with_subagents, prefix)
+                    run=self._run,
+                    name=definition.name,
+                    agent=agent,
+                    node=node,
+                    as_step=partial(self._run_tool_step, definition),
+                    with_subagents=partial(self._with_subagents, prefix),
                 ).invoke
         elif agent is not None and name == "model":
-            step = partial(step, settings=agent.model)
-        return partial(step, _with_records(node).ainvoke, function=function_of(node))
+            definition = replace(definition, settings=agent.model)
+        invoke = _with_records(node).ainvoke
+        return partial(self._run_step, replace(definition, function=function_of(node)), invoke)
 
     def _with_subagents(self, prefix: str, tool: str) -> AbstractContextManager[None]:
         """Return a context in which the graphs that a handed-over tool calls run as durable copies.
 
-        Their steps are named after the tool, and they send nothing to the stream. If the agent's ``tools`` node is at
-        most once, so is that of the subagent.
+        Such a tool runs outside its node's step; see `handover.py`. The steps of the graphs are named after the tool,
+        and they send nothing to the stream. If the agent's ``tools`` node is at most once, so is that of the subagent.
         """
-        loop, inner_prefix = asyncio.get_running_loop(), f"{prefix}{tool}."
+        loop = asyncio.get_running_loop()
+        inner_prefix = f"{prefix}{tool}."
         at_most_once = frozenset([f"{inner_prefix}tools"] if f"{prefix}tools" in self._run.at_most_once else [])
         silent_rewriter = GraphRewriter(replace(self._run, at_most_once=at_most_once, transcript=GraphTranscript()))
 
-        def call(name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any) -> Any:
+        def call(method_name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any) -> Any:
             makes_own_steps = agent_of(graph) is not None and "tools" in graph.nodes and tool_node_of(graph) is None
-            # Its tool node is wrapped already: it has a conversation thread of its own, and makes steps as any agent in
-            # `ctx.host` does.
+            # `_langchain/graphs.py` has already wrapped the node ``tools`` of a subagent that has its own conversation
+            # thread. Such a subagent makes steps like any agent in `ctx.host`.
             if makes_own_steps:
                 return method(graph, *args, **options)
-            return silent_rewriter._call_graph(loop, inner_prefix, name, method, graph, *args, **options)
+            return silent_rewriter._call_graph(loop, inner_prefix, method_name, method, graph, *args, **options)
 
         return intercepting_graphs(call)
 
@@ -201,35 +217,31 @@ class GraphRewriter:
         path: Any = getattr(branch, "path", None)
         require_internal(isinstance(branch, tuple) and isinstance(path, Runnable), "langgraph", "the path of an edge")
         number = next(edge_numbers)  # Edges are numbered, because a deploy may rename the routing function.
+        # An edge from the graph's start has no source in its name, as in ``route`` or ``research.route``.
         name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
         self.step_names.add(name)
-        # An edge has None for its retry policies, since it is retried with its node.
-        in_step = _Async(
-            partial(self._run_step, name, message_state_keys, None, path.ainvoke, function=function_of(path))
-        )
+        definition = StepDefinition(name, policies=None, message_keys=message_state_keys, function=function_of(path))
+        in_step = _Async(partial(self._run_step, definition, path.ainvoke))
         writer_copy = copy.copy(writer)
+        # Take the same method from a copy of the branch whose routing function is the step.
         writer_copy.afunc = getattr(branch._replace(path=in_step), route.__name__)
         return writer_copy
 
-    async def _run_step(
+    async def _run_step(self, definition: StepDefinition, invoke: Invoke, state: Any, config: RunnableConfig) -> Any:
+        """Execute or replay ``invoke(state, config)`` as a step, and return its result."""
+        step = NodeStep(self._run, definition, invoke, state, config)
+        return await step.result(UserCall(definition.name, definition.function, (state,)))
+
+    async def _run_tool_step(
         self,
-        name: str,
-        message_state_keys: frozenset[str],
-        policies: Any,
+        definition: StepDefinition,
         invoke: Invoke,
         state: Any,
         config: RunnableConfig,
         settings: StepSettings | None = None,
-        tools: ToolNode | None = None,
-        function: Callable[..., Any] | None = None,
     ) -> Any:
-        """Execute or replay a node or edge as a step, and return its result.
-
-        Callers bind the first four arguments, and LangGraph supplies `state` and `config`. `function` is the user's
-        function, which may declare a limit. `NodeStep` and its `result` explain the others.
-        """
-        step = NodeStep(self._run, name, invoke, state, config, message_state_keys)
-        return await step.result(policies, settings or {}, tools, UserCall(name, function, (state,)))
+        """Run a step for `AgentTools`, which chooses the options for each call, because they depend on the tool."""
+        return await self._run_step(replace(definition, settings=settings or {}), invoke, state, config)
 
     async def _run_entrypoint(
         self, bound: Runnable[Any, Any], prefix: str, entrypoint_input: Any, config: RunnableConfig
@@ -243,17 +255,18 @@ class GraphRewriter:
         # LangGraph calls this in place of `schedule` whenever the entrypoint calls a task.
         def call(function: Any, arguments: Any, *, retry_policy: Any = None, **options: Any) -> Any:
             name = prefix + getattr(function, "__name__", type(function).__name__)
-            policies = () if options.get("timeout") else retry_policy or ()
+            policies = () if options.get("timeout") else (retry_policy or ())  # As for a node; see `_rewrite_node`.
 
             @wraps(function)
             async def task(*args: Any, **kwargs: Any) -> Any:
                 argument_by_name = {**{str(index): argument for index, argument in enumerate(args)}, **kwargs}
                 invoke: Invoke = lambda *_: as_async(function)(*args, **kwargs)  # noqa: E731
-                # The arguments take the place of a node's state, and no key of it is known to hold messages. A task has
-                # no step options and no `ToolNode`.
-                step = NodeStep(self._run, name, invoke, argument_by_name, get_config(), frozenset())
-                return await step.result(policies, {}, None, UserCall(name, function, args, kwargs))
+                definition = StepDefinition(name, policies, function=function)
+                # The arguments take the place of a node's state.
+                step = NodeStep(self._run, definition, invoke, argument_by_name, get_config())
+                return await step.result(UserCall(name, function, args, kwargs))
 
+            # Without policies to take over, LangGraph gets the task's own, and waits out their delays itself.
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 
         with (
@@ -265,27 +278,40 @@ class GraphRewriter:
             return await bound.ainvoke(entrypoint_input, task_config)
 
     def _call_graph(
-        self, loop: Any, prefix: str, name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any
+        self,
+        loop: Any,
+        prefix: str,
+        method_name: str,
+        method: Callable[..., Any],
+        graph: Graph,
+        /,
+        *args: Any,
+        **options: Any,
     ) -> Any:
-        """Run the durable copy of a graph that an entrypoint or a subagent's tool calls; see `intercepting_graphs`.
+        """Run the durable copy of a graph that an entrypoint or a subagent's tool calls.
 
-        `name` is the name of the called `method`. A graph runs unchanged inside a step, or if it already is a copy. A
-        synchronous call can be durable only if it is an ``invoke`` in a worker thread, which may block while the copy
-        runs on the event loop.
+        `intercepting_graphs` (`config.py`) calls this in place of the graph's `method`. A graph runs unchanged inside a
+        step, or if it already is a copy. A synchronous call can be durable only if it is an ``invoke`` in a worker
+        thread, which may block while the copy runs on the event loop.
         """
-        if is_hosted() and not any(isinstance(node.bound, _Async) for node in graph.nodes.values()):
-            if name == "astream":
+        if is_hosted() and not _is_rewritten(graph):
+            if method_name == "astream":  # LangGraph's `ainvoke` calls this method too.
                 return method(self.rewrite(graph, prefix), *args, **options)
-            if name == "invoke" and not is_on_loop(loop):
+            if method_name == "invoke" and not is_on_loop(loop):
                 coroutine = self.rewrite(graph, prefix).ainvoke(*args, **options)
                 return asyncio.run_coroutine_threadsafe(coroutine, loop).result()
             warn("an entrypoint calls a graph in a way that is not durable; use ainvoke or astream, or a task")
         return method(graph, *args, **options)
 
 
+def _is_rewritten(graph: Graph) -> bool:
+    return any(isinstance(node.bound, _Async) for node in graph.nodes.values())
+
+
 async def _run_subgraph(graph: Graph, state: Any, config: RunnableConfig) -> Any:
     """Run the copy of a subgraph as a node, so that its steps are located below that node."""
-    with setting(parent_location, location := location_of(config)):
+    location = location_of(config)
+    with setting(parent_location, location):
         return await graph.ainvoke(with_input_ids(state, message_keys(graph), location), config)
 
 
@@ -308,12 +334,12 @@ class _StepCache(BaseCache[Any]):
         if not is_hosted():
             return await self._cache.aget(keys)
         # A key is a pair of a namespace and a digest, and the namespace ends in the name of the node.
-        call = [parent_location.get(), [key[0][-1] for key in keys]]
+        call = [parent_location.get(), [namespace[-1] for namespace, _ in keys]]
         values = await as_step("cache.read", call, read, codec=GraphCodec(), raises=(Exception,), content=keys)
         return {key: value for key, value in zip(keys, values, strict=True) if value is not None}
 
     async def aset(self, pairs: Mapping[Any, Any]) -> None:
-        if not is_replaying():
+        if not is_replaying():  # The first pass has made this write already.
             await asyncio.shield(self._cache.aset(pairs))
 
     async def aclear(self, namespaces: Sequence[Any] | None = None) -> None:

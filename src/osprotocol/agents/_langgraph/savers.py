@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Coroutine, Sequence
-from typing import Any
+from typing import Any, TypeAlias
 
 from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver
 
@@ -19,7 +19,26 @@ from osprotocol.agents._langgraph.threads import Questions, ThreadSaver, interru
 from osprotocol.errors import WorkflowDefinitionError
 
 _ADDRESS_KEYS = ("checkpoint_ns", "checkpoint_id")
-"""The keys of ``configurable`` that identify a checkpoint within a thread."""
+"""The keys of ``configurable`` that identify a checkpoint within a thread, LangGraph's term for a conversation."""
+
+NotedWrite: TypeAlias = list[Any]
+"""One call that wrote to the checkpointer, as ``[kind, address, *arguments]``. Journals store this form.
+
+- For `aput`: ``["checkpoint", address, checkpoint, metadata, new_versions]``
+- For `aput_writes`: ``["writes", address, writes, task_id, task_path]``
+
+The address is a dict with the keys `_ADDRESS_KEYS`.
+"""
+
+
+def writing_task_ids(noted: list[NotedWrite]) -> set[str]:
+    """Return the ids of the LangGraph tasks that have saved writes."""
+    task_ids = set()
+    for kind, _address, *arguments in noted:
+        if kind == "writes":
+            _writes, task_id, _task_path = arguments
+            task_ids.add(task_id)
+    return task_ids
 
 
 class NodeSaver(BaseCheckpointSaver[Any]):
@@ -28,9 +47,7 @@ class NodeSaver(BaseCheckpointSaver[Any]):
     Attributes:
         questions: which question each answer to an interrupt belongs to; shared with the wrapped checkpointer.
         interrupt_ids: the ids of the interrupts at which graphs inside the step have stopped.
-        _noted_writes: the writes, in a form that is stored. Each is ``["checkpoint", address, checkpoint, metadata,
-            new_versions]`` or ``["writes", address, writes, task_id, task_path]``, where the address has the keys
-            `_ADDRESS_KEYS`.
+        _noted_writes: the writes so far.
     """
 
     def __init__(self, saver: BaseCheckpointSaver[Any]) -> None:
@@ -38,29 +55,34 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         self._saver = saver
         self.questions = saver.questions if isinstance(saver, ScratchSaver | ThreadSaver) else Questions()
         self._loop = asyncio.get_running_loop()
-        self._noted_writes: list[list[Any]] = []
+        self._noted_writes: list[NotedWrite] = []
         self.interrupt_ids: set[str] = set()
 
-    def writes_for_replay(self, *, is_finished: bool) -> list[list[Any]]:
+    def writes_for_replay(self, *, is_finished: bool) -> list[NotedWrite]:
         """Return the writes that a replay needs. `is_finished` says whether the node has returned.
 
-        An inner graph whose namespace contains a task id (``node:id``) ends with that task, so its writes are only
-        needed while the node is unfinished.
+        The writes of an inner graph that ends with its task are only needed while the node is unfinished.
         """
-        return [entry for entry in self._noted_writes if not is_finished or ":" not in entry[1]["checkpoint_ns"]]
+        if not is_finished:
+            return list(self._noted_writes)
+        return [noted for noted in self._noted_writes if not _ends_with_its_task(noted)]
 
-    async def replay_writes(self, noted: list[list[Any]], config: Any) -> None:
+    async def replay_writes(self, noted: list[NotedWrite], config: Any) -> None:
         """Apply the writes that an earlier pass has noted, to the thread that `config` names."""
         for kind, address, *arguments in noted:
-            if kind == "writes":
-                # The arguments begin with the ``(channel, value)`` pairs and the task id.
-                self.questions.note_writes([(arguments[1], *channel_write) for channel_write in arguments[0]])
-            write: Any = self._saver.aput if kind == "checkpoint" else self._saver.aput_writes
-            await write({"configurable": {"thread_id": config["configurable"].get("thread_id"), **address}}, *arguments)
+            target = {"configurable": {"thread_id": config["configurable"].get("thread_id"), **address}}
+            if kind == "checkpoint":
+                await self._saver.aput(target, *arguments)
+            else:
+                writes, task_id, task_path = arguments
+                self.questions.note_writes([(task_id, channel, value) for channel, value in writes])
+                await self._saver.aput_writes(target, writes, task_id, task_path)
 
     def _note(self, kind: str, config: Any, *arguments: Any) -> None:
         address = {key: config["configurable"].get(key) for key in _ADDRESS_KEYS}
         self._noted_writes.append([kind, address, *Copier().copy(arguments)])
+
+    # ------------------------------------------------- overrides of `BaseCheckpointSaver`, which LangGraph calls
 
     def get_next_version(self, current: Any, channel: None) -> Any:
         return self._saver.get_next_version(current, channel)
@@ -79,6 +101,7 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         return await self._saver.aget_delta_channel_history(config=config, channels=channels)
 
     async def aput(self, config: Any, checkpoint: Any, metadata: Any, new_versions: Any) -> Any:
+        # `new_versions` names the channels that have changed. Earlier checkpoints have the values of the others.
         changed_values = {key: value for key, value in checkpoint["channel_values"].items() if key in new_versions}
         self._note("checkpoint", config, {**checkpoint, "channel_values": changed_values}, metadata, new_versions)
         return await self._saver.aput(config, checkpoint, metadata, new_versions)
@@ -87,14 +110,12 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
         self.interrupt_ids.update(interrupt.id for interrupt in interrupts_in(writes))
-        # LangGraph saves a task's error to one of its special channels (`WRITES_IDX_MAP`). That is not noted.
-        writes_without_errors = [
-            write for write in writes if not (write[0] in WRITES_IDX_MAP and isinstance(write[1], BaseException))
-        ]
+        writes_without_errors = [write for write in writes if not _is_task_error(*write)]
         self._note("writes", config, writes_without_errors, task_id, task_path)
         await self._saver.aput_writes(config, writes, task_id, task_path)
 
     def get_tuple(self, config: Any) -> Any:
+        # A worker thread can wait for the event loop. The loop's own thread cannot.
         if is_on_loop(self._loop):
             return self._run_without_waiting(self.aget_tuple(config))
         return asyncio.run_coroutine_threadsafe(self.aget_tuple(config), self._loop).result()
@@ -120,6 +141,17 @@ class NodeSaver(BaseCheckpointSaver[Any]):
             return done.value
         call.close()
         raise WorkflowDefinitionError("graph.invoke", "blocks the async node that calls it; write await graph.ainvoke")
+
+
+def _ends_with_its_task(noted: NotedWrite) -> bool:
+    """Return whether a write belongs to a graph whose namespace contains a task id, as in ``node:id``."""
+    _kind, address, *_arguments = noted
+    return ":" in address["checkpoint_ns"]
+
+
+def _is_task_error(channel: str, value: Any) -> bool:
+    """Return whether a write is a task's error, which LangGraph saves to one of its special channels."""
+    return channel in WRITES_IDX_MAP and isinstance(value, BaseException)
 
 
 def is_on_loop(loop: asyncio.AbstractEventLoop) -> bool:

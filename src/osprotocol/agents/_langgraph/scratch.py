@@ -35,14 +35,19 @@ class _CopyingSerializer(NamedTuple):
         return "object", value.value if isinstance(value, _AlreadyCopied) else self.copy(value)
 
     def loads_typed(self, data: tuple[str, Any]) -> Any:
-        return self.copy(data[1])
+        _type_name, value = data
+        return self.copy(value)
 
 
 def _copy_containers(value: Any, depth: int = 3) -> Any:
     """Copy the outer `depth` levels of dicts and lists, which LangGraph keeps changing after it has saved them."""
-    if depth and type(value) is dict:
+    if depth == 0:
+        return value
+    if type(value) is dict:
         return {key: _copy_containers(element, depth - 1) for key, element in value.items()}
-    return [_copy_containers(element, depth - 1) for element in value] if depth and type(value) is list else value
+    if type(value) is list:
+        return [_copy_containers(element, depth - 1) for element in value]
+    return value
 
 
 class ScratchSaver(TemporarySaver):
@@ -90,7 +95,8 @@ class ScratchSaver(TemporarySaver):
         saved = super().put(
             _with_empty_thread_id(config), {**checkpoint, "channel_values": values}, metadata, new_versions
         )
-        namespace, previous_id = config["configurable"]["checkpoint_ns"], config["configurable"].get("checkpoint_id")
+        namespace = config["configurable"]["checkpoint_ns"]
+        previous_id = config["configurable"].get("checkpoint_id")
         # A subgraph whose namespace contains a task id ends with that task. It can be dropped once the outer graph has
         # a newer checkpoint.
         if ":" in namespace:

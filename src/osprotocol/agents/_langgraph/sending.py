@@ -63,9 +63,8 @@ class GraphTranscript(Transcript):
 
     def note_finished(self, result: Any) -> None:
         """Remember the result of a finished tool call, in case its node never returns."""
-        self._finished_results += [
-            message for message in messages_in(result) if isinstance(message, ToolMessage) and self.stream
-        ]
+        if self.stream:
+            self._finished_results += [message for message in messages_in(result) if isinstance(message, ToolMessage)]
 
     def stop(self) -> None:
         """Send every known tool result, because the graph was cancelled or has failed."""
@@ -73,7 +72,7 @@ class GraphTranscript(Transcript):
         self.flush()
 
     def add_result(self, result: ToolMessage, ref: tuple[str, str]) -> None:
-        """Hold back a tool result until the filters have seen it. See `NodeSender.end_draft` for `ref`."""
+        """Hold back a tool result until the filters have seen it. See `NodeSender.settle` for `ref`."""
         self.expect(ModelToolCall(result.tool_call_id, result.name or "", {}), ref)
         self.held_results.append(result)
 
@@ -98,7 +97,9 @@ class GraphTranscript(Transcript):
 
     def flush(self) -> None:
         """Send the held-back results, once no filter can change them anymore."""
-        results, self.held_results, self._finished_results = self.held_results, [], []
+        results = self.held_results
+        self.held_results = []
+        self._finished_results = []
         self.send_results((result.tool_call_id, result.content) for result in results)
 
 
@@ -125,7 +126,8 @@ class NodeSender(BaseCallbackHandler):
     def __init__(self, transcript: GraphTranscript, state: Any = None, *, is_step: bool = False) -> None:
         self.transcript, self.is_step = transcript, is_step
         self.drafts: list[Draft] = []
-        self._input_messages, self._depth = [*messages_in(state)], _graph_depth()
+        self._input_messages = list(messages_in(state))
+        self._depth = _graph_depth()
         self._draft_by_run_id: dict[UUID, Draft] = {}
         # LangChain makes a model stream its tokens only if a handler has these two methods.
         self.tap_output_aiter: Any = _untapped
@@ -144,9 +146,12 @@ class NodeSender(BaseCallbackHandler):
         self._keep_usage(serialized or {}, kwargs.get("invocation_params") or {})
         if self.ignore_llm:
             return
-        # `messages[0]` is the prompt. Take its messages after the last answer, which include the new tool results.
-        newest = [*takewhile(lambda message: not isinstance(message, AIMessage), reversed(messages[0]))][::-1]
-        self.transcript.send_as_read([message for message in newest if isinstance(message, ToolMessage)])
+        # The new tool results are among the messages that follow the prompt's last answer.
+        prompt = messages[0]
+        newest_first = list(takewhile(lambda message: not isinstance(message, AIMessage), reversed(prompt)))
+        self.transcript.send_as_read(
+            [message for message in reversed(newest_first) if isinstance(message, ToolMessage)]
+        )
 
     def _keep_usage(self, serialized: dict[str, Any], options: dict[str, Any]) -> None:
         """Stop forcing the model to stream if the run has a budget and the stream would not report its tokens."""
@@ -165,14 +170,19 @@ class NodeSender(BaseCallbackHandler):
         return self._draft_by_run_id[run_id]
 
     def on_llm_new_token(self, token: Any, *, chunk: Any = None, run_id: UUID, tags: Any = None, **kwargs: Any) -> None:
-        if (text := token if chunk is None else chunk.text) and TAG_NOSTREAM not in (tags or ()):
+        text = token if chunk is None else chunk.text
+        if text and TAG_NOSTREAM not in (tags or ()):
             self._draft(run_id).write(str(text))
 
     def on_llm_end(self, response: LLMResult, *, run_id: UUID, tags: Any = None, **kwargs: Any) -> None:
         draft = self._draft(run_id)
-        # Show the first candidate of each response, unless the model has LangGraph's tag against streaming.
-        for first, *_ in () if TAG_NOSTREAM in (tags or ()) else filter(None, response.generations):
-            self.transcript.revise(draft, said_in(getattr(first, "message", None) or AIMessage(first.text)))
+        if TAG_NOSTREAM in (tags or ()):  # This is LangGraph's tag against streaming.
+            return
+        for candidates in response.generations:
+            if candidates:
+                first = candidates[0]
+                message = getattr(first, "message", None) or AIMessage(first.text)
+                self.transcript.revise(draft, said_in(message))
 
     def on_llm_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
         if run_id in self._draft_by_run_id and isinstance(error, Exception):
@@ -231,13 +241,19 @@ class NodeSender(BaseCallbackHandler):
 
     def _add_answer(self, message: AIMessage, ref: tuple[str, str], *, is_sent: bool) -> None:
         """Show a new answer, reusing a draft with the same content, or else the last draft, or else a new one."""
-        transcript, said = self.transcript, said_in(message)
+        transcript = self.transcript
+        said = said_in(message)
         # Results go before the answer that follows them. On replay, they have been sent already.
         if is_sent:
             transcript.skip_results()
         transcript.flush()
         equal_drafts = [draft for draft in self.drafts if draft.shows(said)]
-        draft = next(iter(equal_drafts or self.drafts[-1:]), None) or transcript.draft(ref, self.drafts)
+        if equal_drafts:
+            draft = equal_drafts[0]
+        elif self.drafts:
+            draft = self.drafts[-1]
+        else:
+            draft = transcript.draft(ref, into=self.drafts)
         self.drafts.remove(draft)
         transcript.revise(draft, said, is_sent=is_sent)
         if message.id is not None:
@@ -248,8 +264,10 @@ class NodeSender(BaseCallbackHandler):
 
         With `with_last`, also withdraw the last message of the node's input, which the node has rejected by raising.
         """
-        if with_last and self._input_messages and self._input_messages[-1].id in self.transcript.draft_by_message_id:
-            self.drafts.append(self.transcript.draft_by_message_id.pop(self._input_messages[-1].id))
+        if with_last and self._input_messages:
+            last_id = self._input_messages[-1].id
+            if last_id in self.transcript.draft_by_message_id:
+                self.drafts.append(self.transcript.draft_by_message_id.pop(last_id))
         while self.drafts:
             self.transcript.fail(self.drafts.pop())
 

@@ -46,11 +46,10 @@ class AnswerGuard:
     def note_effect(self) -> None:
         """Count an effect before it happens, in any thread, and stop the run if the answer was skipped."""
         self._effect_count += 1
-        if (
-            self._effect_count_at_interrupt is not None
-            and self._effect_count > self._effect_count_at_interrupt
-            and self._is_skipping()
-        ):
+        if self._effect_count_at_interrupt is None:
+            return
+        has_passed_question = self._effect_count > self._effect_count_at_interrupt
+        if has_passed_question and self._is_skipping():
             self._stop("It was stopped before its next tool call or idempotency key. Restore the question")
 
     def dump(self, *, is_interrupted: bool) -> dict[str, Any]:
@@ -68,11 +67,9 @@ class AnswerGuard:
             self._stop("It has run, so check its effects; nothing after it has. Cancel the run")
         self.unused_answers = list  # The old function would keep the execution's state in memory.
         is_kept = record is not None and record.is_position_kept
-        self._asking_record, self._effect_count, self._effect_count_at_interrupt = (
-            record if is_kept else None,
-            0,
-            fields.get("effects_so_far"),
-        )
+        self._asking_record = record if is_kept else None
+        self._effect_count = 0
+        self._effect_count_at_interrupt = fields.get("effects_so_far")
 
     def _is_skipping(self) -> bool:
         """Return whether the running execution has ignored an answer in a way that must stop the run.
@@ -80,7 +77,8 @@ class AnswerGuard:
         Unchanged code may rightly stop asking, for example once a missing file exists. So unless the code has changed,
         only an answer that looks like a rejection stops the run, and any other causes a warning.
         """
-        asking, answers = self._asking_record, self.unused_answers()
+        asking = self._asking_record
+        answers = self.unused_answers()
         if asking is None or not answers or asking.may_skip_answer:
             return False
         if asking.is_from_other_code or _REJECTION.search(repr(answers)):

@@ -51,7 +51,8 @@ def message_keys(graph: Any) -> frozenset[str]:
     for key, channel in graph.channels.items():
         reducer = getattr(channel, "operator", None) or getattr(channel, "reducer", None)
         reducer = reducer.func if isinstance(reducer, partial) else reducer
-        used_names = (getattr(reducer, "__name__", ""), *getattr(getattr(reducer, "__code__", None), "co_names", ()))
+        code = getattr(reducer, "__code__", None)
+        used_names = (getattr(reducer, "__name__", ""), *getattr(code, "co_names", ()))
         if any("messages" in name for name in used_names):
             keys.add(key)
     return frozenset(keys)
@@ -77,8 +78,13 @@ def with_input_ids(graph_input: Any, keys: frozenset[str], location: str) -> Any
     # The first walk only collects an id for each message. The journal keeps those of the first pass, and the second
     # walk assigns them.
     _with_ids(graph_input, keys, note, copies=True)
-    ids = iter(remembered("message-ids", location, lambda: proposed_ids) if proposed_ids else ())
-    return _with_ids(graph_input, keys, lambda id: next(ids, None) or id or random_uuid(), copies=True)
+    recorded_ids = iter(remembered("message-ids", location, lambda: proposed_ids) if proposed_ids else ())
+
+    def assign(id: str | None) -> str:
+        # After a deploy, the input may have more messages than were recorded.
+        return next(recorded_ids, None) or id or random_uuid()
+
+    return _with_ids(graph_input, keys, assign, copies=True)
 
 
 def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
@@ -91,8 +97,8 @@ def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
 
 def assign_message_ids(state: Any, keys: frozenset[str]) -> None:
     """Assign ids to the messages that a node has added to its state in place."""
-    parts = parts_of_state(state)
-    with_message_ids(state, frozenset(key for key in keys if not _all_have_ids(parts.get(key))))
+    value_by_key = parts_of_state(state)
+    with_message_ids(state, frozenset(key for key in keys if not _all_have_ids(value_by_key.get(key))))
 
 
 def _all_have_ids(messages: Any) -> bool:
@@ -107,15 +113,17 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
     With `copies`, a message object is copied before its id changes.
     """
 
-    def identified(value: Any) -> Any:
+    def with_assigned_ids(value: Any) -> Any:
+        """Assign ids in the value of one state key: a message, or a list of messages."""
         if isinstance(value, list):
-            items = list(map(identified, value))
+            items = list(map(with_assigned_ids, value))
             return value if all(new is old for new, old in zip(items, value, strict=True)) else items
         if isinstance(value, Overwrite):
-            return Overwrite(identified(value.value))
+            return Overwrite(with_assigned_ids(value.value))
         if isinstance(value, dict) and "content" in value:
             return {**value, "id": id_for(value.get("id"))}
-        if isinstance(value, str) or (isinstance(value, tuple) and value and isinstance(value[0], str)):
+        is_role_and_text = isinstance(value, tuple) and value and isinstance(value[0], str)
+        if isinstance(value, str) or is_role_and_text:
             (value,) = convert_to_messages([value])
         if isinstance(value, BaseMessage) and (id := id_for(value.id)) != value.id:
             value = value.model_copy() if copies else value
@@ -123,16 +131,17 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
         return value
 
     def in_update(value: Any) -> Any:
+        """Find the state keys in any form of update: a dict, a dataclass or model, or commands."""
         if isinstance(value, Command):
             return replace(value, update=in_update(value.update))
         if isinstance(value, list) and any(isinstance(element, Command) for element in value):
             return list(map(in_update, value))
         if isinstance(value, dict):
-            return {**value, **{key: identified(value[key]) for key in sorted(keys & value.keys())}}
+            return {**value, **{key: with_assigned_ids(value[key]) for key in sorted(keys & value.keys())}}
         if kind_of(value) == "record" and (present_keys := sorted(keys & fields_of(value).keys())):
             value = copy.copy(value)
             for key in present_keys:
-                set_field(value, key, identified(getattr(value, key)))
+                set_field(value, key, with_assigned_ids(getattr(value, key)))
         return value
 
     return in_update(update) if keys else update
@@ -140,37 +149,42 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
 
 def with_state_references(result: Any, state: Any) -> Any:
     """Return a node's result with references in place of the values and messages of its input state."""
-    parts = parts_of_state(state)
+    value_by_key = parts_of_state(state)
     # Objects are recognized by identity. Atoms and tuples are left out, since Python shares them between unrelated
     # uses.
     key_by_object_id = {
-        object_id(part): key for key, part in parts.items() if kind_of(part) != "atom" and not isinstance(part, tuple)
+        object_id(part): key
+        for key, part in value_by_key.items()
+        if kind_of(part) != "atom" and not isinstance(part, tuple)
     }
 
     @cache
     def indexes_in(key: str) -> dict[int, int]:
-        return dict(zip(map(object_id, parts[key]), count())) if isinstance(parts[key], list) else {}
+        """Return the index of each element of the list under a state key, by the element's identity."""
+        return dict(zip(map(object_id, value_by_key[key]), count())) if isinstance(value_by_key[key], list) else {}
 
-    def referred(value: Any) -> Any:
+    def as_reference(value: Any) -> Any:
         if object_id(value) in key_by_object_id:
             return {_FROM_STATE: [key_by_object_id[object_id(value)]]}
-        for key in reversed(parts) if isinstance(value, BaseMessage) else ():
+        if not isinstance(value, BaseMessage):
+            return value
+        for key in reversed(value_by_key):
             if (index := indexes_in(key).get(object_id(value))) is not None:
                 return {_FROM_STATE: [key, index]}
         return value
 
-    return _map_nested(result, referred)
+    return _map_nested(result, as_reference)
 
 
 def resolve_state_references(result: Any, state: Any) -> Any:
     """Resolve the references that `with_state_references` has put into a result."""
-    parts = parts_of_state(state)
+    value_by_key = parts_of_state(state)
 
     def resolve(value: Any) -> Any:
         if not isinstance(value, dict) or value.keys() != {_FROM_STATE}:
             return value
         key, *indexes = value[_FROM_STATE]
-        return parts[key][indexes[0]] if indexes else parts[key]
+        return value_by_key[key][indexes[0]] if indexes else value_by_key[key]
 
     return _map_nested(result, resolve)
 

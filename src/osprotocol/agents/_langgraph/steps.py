@@ -7,6 +7,9 @@ same outcome.
 
 An interrupt ends the step. After the answer, LangGraph executes the node again from its start, which is another step. A
 `Visit` (see `keys.py`) spans all these executions.
+
+A *task* is LangGraph's unit of scheduling: one invocation of a node or of a ``@task`` function. An *inner graph* is a
+graph that the code calls inside its step. Start reading at `NodeStep.result`.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ from langgraph.types import Interrupt, RetryPolicy, interrupt
 from osprotocol._definition.options import timeout_of
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
+from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn, with_declared_options
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import (
@@ -44,7 +48,7 @@ from osprotocol.agents._langgraph.config import (
 from osprotocol.agents._langgraph.keys import NodeCalls, Visit, joining_tools, note_for_call
 from osprotocol.agents._langgraph.nested_nodes import stopping_nested_nodes, with_node_guard
 from osprotocol.agents._langgraph.retries import wait_for_try
-from osprotocol.agents._langgraph.savers import NodeSaver
+from osprotocol.agents._langgraph.savers import NodeSaver, writing_task_ids
 from osprotocol.agents._langgraph.sending import GraphTranscript, NodeSender, sender
 from osprotocol.agents._langgraph.state import (
     assign_message_ids,
@@ -78,8 +82,6 @@ parent_location: ContextVar[str] = ContextVar("osprotocol_langgraph_above", defa
 class _NodeProgress:
     """What an unfinished execution of a node leaves for the next one, after an interrupt or an error.
 
-    It is stored as a list in the order of these fields; see `NodeStep._note_progress`.
-
     Attributes:
         namespace_id: a random id that replaces the task ids in the checkpoint namespace of the graphs that the node
             calls.
@@ -94,6 +96,17 @@ class _NodeProgress:
     tasks: dict[int, Any] = field(default_factory=dict)
     task_id_by_call_name: dict[str, str] = field(default_factory=dict)
     caller_by_answer_index: dict[int, str] = field(default_factory=dict)
+
+    def dump(self) -> Any:
+        """Return the stored form: a list of the fields in their order, with each dict as a list of pairs."""
+        mappings = (self.tasks, self.task_id_by_call_name, self.caller_by_answer_index)
+        pair_lists = [list(mapping.items()) for mapping in mappings]
+        return _VALUES.dump([self.namespace_id, *pair_lists])
+
+    @classmethod
+    def load(cls, stored: Any) -> _NodeProgress:
+        namespace_id, *pair_lists = _VALUES.load(stored)
+        return cls(namespace_id, *map(dict, pair_lists))
 
 
 @dataclass
@@ -161,16 +174,42 @@ def never_repeated(settings: StepSettings) -> StepSettings:
     return once
 
 
+@dataclass(frozen=True)
+class StepDefinition:
+    """What all executions of one node, edge or task have in common. `nodes.py` builds it.
+
+    Attributes:
+        name: the name of the step.
+        policies: the retry policies whose delays the step waits out durably; empty if there are none, or if LangGraph
+            waits itself. None marks an edge, which is retried with its node.
+        message_keys: the keys of the state that hold messages.
+        settings: the options of the step. Their timeout applies to each model or tool call that `Durable` makes in the
+            step, and not to the whole step.
+        tools: the node itself if it is a `ToolNode`, or else None.
+        function: the user's function, if known. If it is a `@step` with a limit, its options apply.
+    """
+
+    name: str
+    policies: Sequence[RetryPolicy] | None
+    message_keys: frozenset[str] = frozenset()
+    settings: StepSettings = field(default_factory=StepSettings)
+    tools: ToolNode | None = None
+    function: Callable[..., Any] | None = None
+
+    @property
+    def is_edge(self) -> bool:
+        return self.policies is None
+
+
 class NodeStep:
     """One execution of a node, edge or task. Create it, and await `result` once.
 
     Args:
         run: the current call of `run_graph`.
-        name: the name of the step.
+        definition: the name and the options of the step.
         invoke: the user's code, called as ``invoke(state, config)``.
         state: the input of that code.
         config: the config of the LangGraph task.
-        keys: the keys of the state that hold messages.
 
     Attributes:
         _task_key: the key of this task in `GraphRun.visits` and `GraphRun.replaced_positions`.
@@ -183,16 +222,21 @@ class NodeStep:
     """
 
     def __init__(
-        self, run: GraphRun, name: str, invoke: Invoke, state: Any, config: RunnableConfig, keys: frozenset[str]
+        self, run: GraphRun, definition: StepDefinition, invoke: Invoke, state: Any, config: RunnableConfig
     ) -> None:
-        self._run, self._name, self._invoke = run, name, invoke
-        self._state, self._config, self._message_keys = state, config, keys
+        self._run = run
+        self._definition = definition
+        self._name = definition.name
+        self._invoke = invoke
+        self._state = state
+        self._config = config
         self._configurable = config["configurable"]
         self._location = location_of(config)
         with overriding_config(config, {}):  # `get_runtime` reads the current config, and an edge has none.
             self._runtime: Any = get_runtime()
-        self._progress = run.progress.pop(f"{self._location} {name}", _NodeProgress())
-        self._task_key = f"{self._configurable['checkpoint_ns']} {name}"
+        self._progress_key = f"{self._location} {self._name}"
+        self._progress = run.progress.pop(self._progress_key, _NodeProgress())
+        self._task_key = f"{self._configurable['checkpoint_ns']} {self._name}"
         self._visit = run.visits.setdefault(self._task_key, Visit())
         self._replaced_position = run.replaced_positions.pop(self._task_key, None)
         self._calls = NodeCalls(self._visit, self._progress.task_id_by_call_name)
@@ -201,52 +245,37 @@ class NodeStep:
         self._effects: dict[str, list[Any]] = {"sent": [], "writes": [], "checkpoints": [], "progress": []}
         self._is_replayed = True
 
-    async def result(
-        self,
-        policies: Sequence[RetryPolicy] | None,
-        settings: StepSettings,
-        tools: ToolNode | None,
-        user_call: UserCall,
-    ) -> Any:
+    async def result(self, user_call: UserCall) -> Any:
         """Execute or replay the step, and return or raise what the user's code did.
 
-        Args:
-            policies: the node's retry policies; None for an edge, which is retried with its node.
-            settings: the options of the step. Their timeout applies to each model or tool call that `Durable` makes in
-                the step, and not to the whole step.
-            tools: the node itself if it is a `ToolNode`, or else None.
-            user_call: the user's function and its arguments. If the function is a `@step` with a limit, its options
-                apply.
+        `user_call` has the user's function and its arguments, from which the step's limit computes its key.
         """
-        settings = StepSettings(**settings)
+        settings = StepSettings(**self._definition.settings)
         timeout = timeout_of(settings.pop("timeout", None), "Durable.timeout")
         settings = with_declared_options(settings, user_call.function)
+        if self._name in self._run.at_most_once:
+            settings = never_repeated(settings)
         user_call = user_call._replace(injected={"config": self._config, "runtime": self._runtime})
-        await self._wait_for_try(policies)
-        # `shared` names the live objects whose changes the step records and a replay repeats. The state of an edge is
-        # not tracked.
-        state_by_key = parts_of_state(self._state) if policies is not None else {}
-        user_options = user_configurable(self._config)
-        shared = {
-            "context": self._runtime.context,
-            **_named("state", state_by_key),
-            **_named("configurable", user_options),
-        }
-        if tools is not None:
-            shared |= _named("state", parts_of_state(state_for_tools(tools, self._state, self._config)))
+        await self._wait_for_try()
+
+        state_by_key = {} if self._definition.is_edge else parts_of_state(self._state)
+        shared = self._tracked_objects(state_by_key)
         self._visit.prepare(self._name, self._location, has_tools=True)
-        transcript = self._run.transcript
-        step_sender = NodeSender(transcript, state_by_key, is_step=True) if transcript.stream else None
-        # The record is only needed for streaming. Look it up before `as_step` consumes it.
-        if recorded := None if step_sender is None else record_of(self._name, self._location):
-            self._run.replaced_positions[self._task_key] = recorded.position
+
+        step_sender = recorded = None
+        if self._run.transcript.stream:
+            step_sender = NodeSender(self._run.transcript, state_by_key, is_step=True)
+            # The record is only needed for streaming. Look it up before `as_step` consumes it.
+            if recorded := record_of(self._name, self._location):
+                self._run.replaced_positions[self._task_key] = recorded.position
+
         try:
             outcome = await as_step(
                 self._name,
                 self._location,
                 partial(self._execute, shared, step_sender, timeout),
                 codec=EffectsCodec(**self._effects),
-                settings=never_repeated(settings) if self._name in self._run.at_most_once else settings,
+                settings=settings,
                 raises=(Exception,),
                 shared=shared,
                 user_call=user_call,
@@ -258,20 +287,38 @@ class NodeStep:
         finally:
             self._note_results(self._calls.finished_record_ids())
         await self._apply_effects()
+
         if not isinstance(outcome, dict) or not outcome.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
             return outcome  # After a crash in an at-most-once step, a person has supplied its result.
         self._visit.load(outcome)
-        # Bring the transcript up to date with what the replayed step streamed in an earlier pass.
         if step_sender is not None and recorded is not None and self._is_replayed:
-            update = resolve_state_references(outcome.get(_UPDATE, outcome.get(_PARENT)), self._state)
-            step_sender.settle(update, (recorded.name, recorded.position), is_sent=True)
-            # Old releases only: up to 0.3.0, a step sent its tool results itself.
-            if recorded.format < SAFE_RECOVERY:
-                transcript.skip_results()
+            self._catch_up_transcript(step_sender, recorded, outcome)
         return self._deliver_outcome(outcome)
 
-    async def _wait_for_try(self, policies: Sequence[RetryPolicy] | None) -> None:
+    def _tracked_objects(self, state_by_key: dict[str, Any]) -> dict[str, Any]:
+        """Return, by name, the live objects whose changes in place the step records and a replay repeats."""
+        user_options = user_configurable(self._config)
+        object_by_name = {
+            "context": self._runtime.context,
+            **_named("state", state_by_key),
+            **_named("configurable", user_options),
+        }
+        if self._definition.tools is not None:
+            tool_state = state_for_tools(self._definition.tools, self._state, self._config)
+            object_by_name |= _named("state", parts_of_state(tool_state))
+        return object_by_name
+
+    def _catch_up_transcript(self, step_sender: NodeSender, recorded: PastOperation, outcome: dict[str, Any]) -> None:
+        """Bring the transcript up to date with what the replayed step streamed in an earlier pass."""
+        update = resolve_state_references(outcome.get(_UPDATE, outcome.get(_PARENT)), self._state)
+        step_sender.settle(update, (recorded.name, recorded.position), is_sent=True)
+        # Old releases only: up to 0.3.0, a step sent its tool results itself.
+        if recorded.format < SAFE_RECOVERY:
+            self._run.transcript.skip_results()
+
+    async def _wait_for_try(self) -> None:
         """Wait for the retry delay, if LangGraph is retrying the node."""
+        policies = self._definition.policies
         try_number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
         if policies and try_number > 1:
             await wait_for_try(policies, self._run.errors.pop(self._location, None), try_number, self._location)
@@ -282,10 +329,9 @@ class NodeStep:
             command = resolve_state_references(outcome[_PARENT], self._state)
             # A jump from an inner graph names the stable namespace that `_execute` gave it, but LangGraph compares the
             # target with the task's real namespace.
-            targets_this_graph = command.graph == self._namespace()
-            raise ParentCommand(
-                replace(command, graph=self._configurable["checkpoint_ns"]) if targets_this_graph else command
-            )
+            if command.graph == self._namespace():
+                command = replace(command, graph=self._configurable["checkpoint_ns"])
+            raise ParentCommand(command)
         if _INTERRUPTS in outcome:
             self._note_results(outcome.get("finished", ()))
             self._raise_interrupts(outcome[_INTERRUPTS])
@@ -315,6 +361,7 @@ class NodeStep:
                 interrupt(interrupts[0]["value"], response_schema=interrupts[0]["schema"])
         except GraphInterrupt as own_interrupt:
             raised = nested or own_interrupt.args[0]
+            # The index is padded because locations are sorted as text.
             self._run.location_by_interrupt_id |= {
                 raised_interrupt.id: f"{self._location} {index:06}" for index, raised_interrupt in enumerate(raised)
             }
@@ -333,34 +380,24 @@ class NodeStep:
         self, shared: dict[str, Any], step_sender: NodeSender | None, timeout: Timeout | None
     ) -> dict[str, Any]:
         """Run the user's code as the body of the step, and return the outcome to store. A replay skips this."""
-        self._is_replayed, is_finished = False, False
-        # Override LangGraph's internals, so that state writes, tasks and inner graphs pass through this step.
-        changes = {SEND: self._send, CALL: partial(self._schedule_task, count()), "checkpoint_ns": self._namespace()}
-        next_subgraph_number = partial(
-            self._calls.next_number, "graphs", self._configurable[SCRATCHPAD].subgraph_counter
-        )
-        changes[SCRATCHPAD] = replace(self._configurable[SCRATCHPAD], subgraph_counter=next_subgraph_number)
+        self._is_replayed = False
+        overrides = self._config_overrides()
         sibling_executions = self._run.running_executions(self._name)
         if step_sender is not None:
-            step = agent_step()
-            self._run.replaced_positions[self._task_key] = step.position
-            if self._replaced_position is not None:
-                step.discard_parts_of(self._replaced_position)
+            self._replace_streamed_parts()
+        is_finished = False
         try:
             with (
-                # In order: limit each model or tool call, stop threads after a cancel, count tokens, stream model
-                # output, record store writes, give each call a key, install the overrides, match answers to their
-                # questions, and record the calls of a `ToolNode`.
-                timing_calls(timeout),
-                stopping_nested_nodes(),
-                metering(current_step()),
-                setting(sender, step_sender),
-                noting_writes(self._effects["writes"]),
-                self._calls.keyed(),
-                overriding_config(
-                    with_node_guard(self._config), {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}
-                ) as step_config,
+                timing_calls(timeout),  # Limits each model or tool call.
+                stopping_nested_nodes(),  # Stops threads after a cancel.
+                metering(current_step()),  # Counts tokens.
+                setting(sender, step_sender),  # Streams the output of models.
+                noting_writes(self._effects["writes"]),  # Records writes to the store.
+                self._calls.keyed(),  # Gives each call an idempotency key.
+                overriding_config(with_node_guard(self._config), overrides) as step_config,
+                # Matches answers to their questions.
                 (answers := Answers(step_config, self._progress.caller_by_answer_index)).matching() as config,
+                # Records the calls of a `ToolNode`.
                 setting(
                     node_tools,
                     NodeTools(self._name, self._calls, answers, shared, self._send, self._effects, sibling_executions),
@@ -369,30 +406,52 @@ class NodeStep:
                 self._visit.guard.unused_answers = answers.unused
                 result = await joining_tools(self._invoke(self._state, config))
         except GraphInterrupt as interruption:
-            if self._name in self._run.at_most_once:
-                text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
-                warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
-            nested_ids = set() if self._saver is None else self._saver.interrupt_ids
-            stored_interrupts = [
-                _dump_interrupt(raised_interrupt, is_nested=raised_interrupt.id in nested_ids)
-                for raised_interrupt in interruption.args[0]
-            ]
-            return {_INTERRUPTS: stored_interrupts, "finished": self._calls.finished_record_ids(), **self._visit.dump()}
+            return self._interrupted_outcome(interruption.args[0])
         except ParentCommand as jump:
-            return {
-                _PARENT: self._prepare_result(jump.args[0], step_sender),
-                **self._visit.guard.dump(is_interrupted=False),
-            }
+            command = self._prepare_result(jump.args[0], step_sender)
+            return {_PARENT: command, **self._visit.guard.dump(is_interrupted=False)}
         else:
             is_finished = True
-            return {_UPDATE: self._prepare_result(result, step_sender), **self._visit.guard.dump(is_interrupted=False)}
+            update = self._prepare_result(result, step_sender)
+            return {_UPDATE: update, **self._visit.guard.dump(is_interrupted=False)}
         finally:
             self._note_progress(is_finished=is_finished)
 
+    def _config_overrides(self) -> dict[str, Any]:
+        """Return the entries of ``configurable`` that make state writes, tasks and inner graphs pass through this step.
+
+        They replace internals of LangGraph, which `config.py` describes.
+        """
+        scratchpad = self._configurable[SCRATCHPAD]
+        next_subgraph_number = partial(self._calls.next_number, "graphs", scratchpad.subgraph_counter)
+        return {
+            SEND: self._send,
+            CALL: partial(self._schedule_task, count()),
+            "checkpoint_ns": self._namespace(),
+            SCRATCHPAD: replace(scratchpad, subgraph_counter=next_subgraph_number),
+            CONFIG_KEY_CHECKPOINTER: self._saver,
+        }
+
+    def _replace_streamed_parts(self) -> None:
+        """Tell readers to discard the parts of the task's previous step, and note this step for the next execution."""
+        step = agent_step()
+        self._run.replaced_positions[self._task_key] = step.position
+        if self._replaced_position is not None:
+            step.discard_parts_of(self._replaced_position)
+
+    def _interrupted_outcome(self, interrupts: Sequence[Interrupt]) -> dict[str, Any]:
+        """Return the outcome to store for an execution that has stopped at interrupts."""
+        if self._name in self._run.at_most_once:
+            text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
+            warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
+        nested_ids = set() if self._saver is None else self._saver.interrupt_ids
+        stored_interrupts = [_dump_interrupt(raised, is_nested=raised.id in nested_ids) for raised in interrupts]
+        return {_INTERRUPTS: stored_interrupts, "finished": self._calls.finished_record_ids(), **self._visit.dump()}
+
     def _prepare_result(self, result: Any, step_sender: NodeSender | None) -> Any:
         """Return a result in the form to store, after assigning message ids and updating the stream."""
-        assign_message_ids(self._state, self._message_keys)
-        result = with_message_ids(result, self._message_keys)
+        assign_message_ids(self._state, self._definition.message_keys)
+        result = with_message_ids(result, self._definition.message_keys)
         if step_sender is not None:
             # The reference is empty, because the running step supplies its own name and position.
             step_sender.settle(result, ("", ""))
@@ -402,15 +461,12 @@ class NodeStep:
         """Add the checkpoints of inner graphs to the effects, and the progress too if the node has not finished."""
         saver_writes = [] if self._saver is None else self._saver.writes_for_replay(is_finished=is_finished)
         self._effects["checkpoints"] += map(_VALUES.dump, saver_writes)
-        # The fourth element of a ``writes`` entry is the id of the task that wrote; see `NodeSaver`.
-        self._calls.reserve_names({entry[3] for entry in saver_writes if entry[0] == "writes"})
-        progress = self._progress
-        if not is_finished and (saver_writes or progress.tasks or any(progress.caller_by_answer_index.values())):
-            item_lists = [
-                list(mapping.items())
-                for mapping in (progress.tasks, progress.task_id_by_call_name, progress.caller_by_answer_index)
-            ]
-            self._effects["progress"].append(_VALUES.dump([progress.namespace_id, *item_lists]))
+        self._calls.reserve_names(writing_task_ids(saver_writes))
+        if is_finished:
+            return
+        has_tool_with_answer = any(self._progress.caller_by_answer_index.values())
+        if saver_writes or self._progress.tasks or has_tool_with_answer:
+            self._effects["progress"].append(self._progress.dump())
 
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
         """Record the code's direct writes to the state, and pass all writes on to LangGraph."""
@@ -425,7 +481,8 @@ class NodeStep:
         """
         # LangGraph numbers the tasks too, so skipping a number schedules an empty task to keep both counts equal.
         skip = partial(self._configurable[CALL], lambda: None, ((), {}))
-        number, result_by_number = self._calls.next_number("tasks", numbers.__next__, skip), self._progress.tasks
+        number = self._calls.next_number("tasks", numbers.__next__, skip)
+        result_by_number = self._progress.tasks
         call = self._calls.name_call(getattr(function, "__name__", ""), arguments)
 
         @wraps(function)
@@ -443,10 +500,9 @@ class NodeStep:
 
     async def _apply_effects(self) -> None:
         """Keep the step's progress for the next execution, and repeat its effects if the step was replayed."""
-        for name, *item_lists in map(_VALUES.load, self._effects["progress"]):
-            self._progress = self._run.progress[f"{self._location} {self._name}"] = _NodeProgress(
-                name, *map(dict, item_lists)
-            )
+        for stored_progress in self._effects["progress"]:
+            self._progress = _NodeProgress.load(stored_progress)
+            self._run.progress[self._progress_key] = self._progress
         # Finished tasks and inner graphs do not run again, so readers must keep the parts that they streamed.
         if self._progress.tasks or self._effects["checkpoints"]:
             self._run.replaced_positions.pop(self._task_key, None)

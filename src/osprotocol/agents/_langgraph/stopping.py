@@ -36,7 +36,8 @@ def note_result(config: Any, result: Any) -> Any:
 
 async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     """Complete the conversation of a cancelled graph and write its thread, if the graph uses a `ThreadSaver`."""
-    thread, keys = graph.checkpointer, message_keys(graph)
+    thread = graph.checkpointer
+    keys = message_keys(graph)
     if not (isinstance(thread, ThreadSaver) and thread.latest_config):
         return
     if not should_save_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
@@ -45,7 +46,8 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     messages_by_key = {
         key: messages for key in keys if (messages := await _closing_messages(graph, state, key, thread))
     }
-    if messages_by_key or any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks):
+    has_returned_messages = any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks)
+    if messages_by_key or has_returned_messages:
         # New input would discard what the finished tasks have written, unless it is part of a checkpoint. An empty
         # update as `END` makes such a checkpoint.
         config = await graph.aupdate_state(thread.latest_config, None, as_node=END)
@@ -74,18 +76,21 @@ async def _closing_messages(
         return results
     # In a replay, the cancel can arrive before a model's response is in the state, although its tools had begun before
     # the crash. Add that response with error results, but only if ``messages`` is the one key that it can belong to.
-    error_results = _missing_results(noted_messages[-1:], {})
-    is_overtaken = (
-        error_results and message_keys(graph) == {"messages"} and noted_messages[-1].id not in _ids_in(messages)
-    )
-    return [noted_messages[-1], *error_results] if is_overtaken else []
+    if not noted_messages:
+        return []
+    response = noted_messages[-1]
+    error_results = _missing_results([response], {})
+    if error_results and message_keys(graph) == {"messages"} and response.id not in _ids_in(messages):
+        return [response, *error_results]
+    return []
 
 
 async def _subgraph_messages(
     graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: ThreadSaver
 ) -> list[Any]:
     """Return the messages that unfinished subgraphs, such as agents, would have added to the conversation so far."""
-    written_ids, added = _ids_in(state.values.get(key, ())), []
+    written_ids = _ids_in(state.values.get(key, ()))
+    added = []
     for task in state.tasks:
         # Only the copies that `nodes.py` makes for `run_graph` have the attribute `subgraph`.
         subgraph = getattr(graph.nodes[task.name].bound, "subgraph", None) if task.state else None

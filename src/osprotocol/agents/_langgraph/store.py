@@ -64,6 +64,7 @@ class StepStore(BaseStore):
 
     async def _batch_as_step(self, ops: list[Any], *, is_sync: bool) -> list[Any]:
         """Execute or replay operations as a step, and return their results. `is_sync` selects ``batch``."""
+        writes: list[Any] = []  # The step fills this list, and on replay its codec does.
 
         async def execute() -> list[Any]:
             return await (asyncio.to_thread(self._store.batch, ops) if is_sync else self._store.abatch(ops))
@@ -73,7 +74,6 @@ class StepStore(BaseStore):
                 self._note_writes(ops)
             return {"results": await execute()}
 
-        writes: list[Any] = []
         name = "store.write" if _is_write(ops) else "store.read"
         if is_old_journal():  # Old releases only: up to late 0.1, an access was not a step.
             return await execute()
@@ -96,10 +96,10 @@ class StepStore(BaseStore):
             self._store.batch(ops)
             return self._new_mark()
 
+        namespaces = [op.namespace for op in ops if isinstance(op, PutOp)]
+        mark = remembered("store.write", namespaces, write)
         # On replay, write again only if the recorded write went to another in-memory store.
-        if self._claim_missing_write(
-            remembered("store.write", [op.namespace for op in ops if isinstance(op, PutOp)], write)
-        ):
+        if self._claim_missing_write(mark):
             self._store.batch(ops)
         return [None] * len(ops)
 
@@ -116,9 +116,8 @@ class StepStore(BaseStore):
 
     async def restore(self, writes: list[Any]) -> None:
         """Repeat those of a step's recorded writes that went to another in-memory store, such as before a restart."""
-        if puts := [
-            PutOp(**_VALUES.load(write["put"])) for write in writes if self._claim_missing_write(write["mark"])
-        ]:
+        puts = [PutOp(**_VALUES.load(write["put"])) for write in writes if self._claim_missing_write(write["mark"])]
+        if puts:
             await self._store.abatch(puts)
 
     def _claim_missing_write(self, mark: str) -> bool:

@@ -50,7 +50,8 @@ class Questions(dict[str, dict[int, str]]):
 
     def note(self, checkpoint: CheckpointTuple | None) -> CheckpointTuple | None:
         """Record the questions that the tasks of a checkpoint are waiting on, and return the checkpoint."""
-        self.note_writes((checkpoint and checkpoint.pending_writes) or ())
+        if checkpoint is not None:
+            self.note_writes(checkpoint.pending_writes or ())
         return checkpoint
 
     def note_writes(self, writes: Sequence[tuple[str, str, Any]]) -> None:
@@ -61,7 +62,8 @@ class Questions(dict[str, dict[int, str]]):
         }
         for task, channel, value in writes:
             for interrupt in interrupts_in([(channel, value)]):
-                self.setdefault(task, {})[answer_count_by_task.get(task, 0)] = digest_of(interrupt.value, as_shown=True)
+                answer_index = answer_count_by_task.get(task, 0)
+                self.setdefault(task, {})[answer_index] = digest_of(interrupt.value, as_shown=True)
 
 
 class TemporarySaver(InMemorySaver):
@@ -103,6 +105,7 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         interrupts: the interrupts at which the call has stopped, by the path of their task.
         results: what the steps of each task have returned, by task id. `stopping.py` needs this after a cancel, because
             LangGraph saves a task's result only after its edges have run.
+        _token: a string that identifies the user's checkpointer object; see `agents/_object_tokens.py`.
         _configurable: the ``configurable`` of the first read, which names the thread.
         _namespace: the checkpoint namespace of the first read, which is that of the called graph.
         _already_read: the ``(namespace, checkpoint id)`` pairs that have been read. An id of None means the newest
@@ -120,7 +123,9 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         self.id: str | None = None
         self.interrupts: dict[str, list[Interrupt]] = {}
         self.results: dict[str, list[Any]] = {}
-        self._token, self._deltas, self._content = token_of(saver), deltas, content
+        self._token = token_of(saver)
+        self._deltas = deltas
+        self._content = content
         self._pass_state = _pass_by_context.setdefault(current_context(), _PassState())
         self.questions = self._pass_state.questions
         self._configurable: dict[str, Any] = {}
@@ -129,9 +134,10 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         self._read_logs: list[CheckpointLog] = []
         self._journaled_values: dict[str, list[str]] = {}
         self._log = CheckpointLog(saver.serde)
-        self._local, self._applied_count = TemporarySaver(serde=saver.serde), 0
+        self._local = TemporarySaver(serde=saver.serde)
+        self._applied_count = 0
 
-    # ------------------------------------------------------------ the checkpointer
+    # ---------------------------------------------------- overrides of `BaseCheckpointSaver`, which LangGraph calls
 
     def get_next_version(self, current: Any, channel: None) -> Any:
         return self.saver.get_next_version(current, channel)
@@ -144,31 +150,36 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
     async def aget_tuple(self, config: Any) -> CheckpointTuple | None:
         """Return a checkpoint from memory, after reading it from the user's checkpointer if that may have it."""
         configurable = config["configurable"]
-        namespace, id = configurable.get("checkpoint_ns", ""), configurable.get("checkpoint_id")
+        address = (configurable.get("checkpoint_ns", ""), configurable.get("checkpoint_id"))
 
         async def read(log: CheckpointLog) -> None:
             if checkpoint := await self.saver.aget_tuple(config):
+                # The metadata may name further delta channels, besides those that the caller has passed.
                 counted_deltas = checkpoint.metadata.get("counters_since_delta_snapshot") or ()
                 await log.copy_from(self.saver, checkpoint, {*self._deltas, *counted_deltas})
 
-        added_ids = {entry["id"] for entry in self._log.entries}
-        read_ids = {entry["id"] for base in self._read_logs for entry in base.entries}
-        # A subgraph whose namespace contains a task id has no saved checkpoints, unless that task comes from a
-        # checkpoint that was read. ``checkpoint_map`` has the checkpoint ids of the enclosing graphs.
-        is_new_subgraph = ":" in namespace and not read_ids.issuperset(
-            (configurable.get("checkpoint_map") or {}).values()
-        )
-        # Skip the read if it was made before, if this call created the checkpoint, or if the subgraph is new.
-        if (
-            (namespace, id) not in self._already_read
-            and id not in added_ids - read_ids
-            and not (is_new_subgraph and id is None)
-        ):
-            self._already_read.add((namespace, id))
+        if address not in self._already_read and self._may_be_saved(configurable):
+            self._already_read.add(address)
             await self._read(config, read)
-        start, self._applied_count = self._applied_count, len(self._log.entries)
-        await self._log.apply(self._local, self._configurable, start)
+        # Bring the in-memory checkpointer up to date with what the call has written since the last read.
+        first_unapplied = self._applied_count
+        self._applied_count = len(self._log.entries)
+        await self._log.apply(self._local, self._configurable, first_unapplied)
         return self.questions.note(await self._local.aget_tuple(config))
+
+    def _may_be_saved(self, configurable: dict[str, Any]) -> bool:
+        """Return whether the user's checkpointer may have the checkpoint that `configurable` selects."""
+        read_ids = {entry["id"] for read_log in self._read_logs for entry in read_log.entries}
+        checkpoint_id = configurable.get("checkpoint_id")
+        if checkpoint_id is not None:
+            created_ids = {entry["id"] for entry in self._log.entries} - read_ids
+            return checkpoint_id not in created_ids
+        # A subgraph whose namespace contains a task id, as in ``node:id``, has no saved checkpoints, unless that task
+        # comes from a checkpoint that was read.
+        if ":" in configurable.get("checkpoint_ns", ""):
+            checkpoint_id_by_enclosing_graph = configurable.get("checkpoint_map") or {}
+            return read_ids.issuperset(checkpoint_id_by_enclosing_graph.values())
+        return True
 
     async def alist(self, config: Any, **options: Any) -> AsyncIterator[CheckpointTuple]:
         async def read(log: CheckpointLog) -> None:
@@ -187,7 +198,8 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
 
     async def aput(self, config: Any, checkpoint: Any, metadata: Any, new_versions: Any) -> Any:
         configurable = config["configurable"]
-        namespace, full_metadata = configurable.get("checkpoint_ns", ""), get_checkpoint_metadata(config, metadata)
+        namespace = configurable.get("checkpoint_ns", "")
+        full_metadata = get_checkpoint_metadata(config, metadata)
         self._log.put(namespace, configurable.get("checkpoint_id"), checkpoint, full_metadata, new_versions)
         saved = {"thread_id": configurable["thread_id"], "checkpoint_ns": namespace, "checkpoint_id": checkpoint["id"]}
         return {"configurable": saved}
@@ -208,27 +220,31 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         """
         namespace = config["configurable"].get("checkpoint_ns", "")
         if self.id is None:
-            self._configurable, self._namespace = dict(config["configurable"]), namespace
+            self._configurable = dict(config["configurable"])
+            self._namespace = namespace
 
         async def body() -> dict[str, Any]:
             # The code may be in the middle of another call's stream on this thread, and expects to see its progress.
             for other in self._pass_state.suspended:
                 if other is not self and other._thread_key == self._thread_key:
                     await other.write_unfinished()
-            await read(log := CheckpointLog(self.serde))
+            log = CheckpointLog(self.serde)
+            await read(log)
             return {"id": random_uuid(), "log": log.dump()}
 
         # The thread id must not identify the step, because the code may generate a random one in each pass.
         call = None if self.id is None else {"id": self.id, "namespace": namespace}
         content = [str(self._configurable["thread_id"]), self._content]
-        outcome = await (
-            as_step("thread.read", call, body, raises=(Exception,), content=content) if is_hosted() else body()
-        )
+        if is_hosted():
+            outcome = await as_step("thread.read", call, body, raises=(Exception,), content=content)
+        else:
+            outcome = await body()
         self.id = self.id or outcome["id"]
-        self._read_logs.append(base := CheckpointLog(self.serde, **outcome["log"]))
+        read_log = CheckpointLog(self.serde, **outcome["log"])
+        self._read_logs.append(read_log)
         if is_hosted():  # The journal does not have what was read inside another step.
-            self._journaled_values |= base.values
-        await base.apply(self._local, self._configurable)
+            self._journaled_values |= read_log.values
+        await read_log.apply(self._local, self._configurable)
 
     # ------------------------------------------------------------------ saving the call
 
@@ -250,7 +266,8 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         """
         if not self._log.entries:
             return None
-        journaled_values, call = self._journaled_values, [self.id, "failed"] if has_failed else self.id
+        journaled_values = self._journaled_values
+        call = [self.id, "failed"] if has_failed else self.id
         interrupts = [
             interrupt for _, task_interrupts in sorted(self.interrupts.items()) for interrupt in task_interrupts
         ]
@@ -261,33 +278,37 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         async def record() -> dict[str, Any]:
             return {"log": self._log.dump(journaled_values), "interrupts": [interrupt.id for interrupt in interrupts]}
 
-        async def write() -> str:
-            await self._write(log)
-            return self._thread_key
-
         recorded = await as_step(named("thread.checkpoints"), call, record)
         log = CheckpointLog(self.serde, recorded["log"]["entries"], journaled_values | recorded["log"]["values"])
         # The saved thread has the interrupt ids of the first pass. Give those to the caller's interrupt objects, and
         # keep the mapping for `with_saved_interrupt_ids`.
-        for interrupt, id in zip(interrupts, recorded["interrupts"], strict=False):
-            self._pass_state.first_ids[interrupt.id], interrupt.id = id, id
+        for interrupt, first_id in zip(interrupts, recorded["interrupts"], strict=False):
+            self._pass_state.first_ids[interrupt.id] = first_id
+            interrupt.id = first_id
         last_id = log.last_id(self._namespace)
-        # If the recorded write went to another checkpointer object or thread, for example to one in memory before a
-        # restart, write again unless this one is up to date. Checkpoint ids sort by time. An equal id is not enough on
-        # a restored thread, because this call may only have added writes to that checkpoint.
-        if (
-            await as_step(named("thread.write"), call, write, raises=(Exception,)) != self._thread_key
-            and last_id is not None
-        ):
-            head_id = await self._head_id()
-            if (
-                head_id is None
-                or head_id < last_id
-                or (head_id == last_id and self._thread_key in self._pass_state.restored)
-            ):
-                self._pass_state.restored.add(self._thread_key)
-                await self._write(log)
+
+        async def write() -> str:
+            await self._write(log)
+            return self._thread_key
+
+        written_thread_key = await as_step(named("thread.write"), call, write, raises=(Exception,))
+        # A replayed write may have gone to another checkpointer object or thread, such as one that was in memory before
+        # a restart.
+        went_elsewhere = written_thread_key != self._thread_key
+        if went_elsewhere and last_id is not None and await self._is_thread_behind(last_id):
+            self._pass_state.restored.add(self._thread_key)
+            await self._write(log)
         return last_id
+
+    async def _is_thread_behind(self, last_id: str) -> bool:
+        """Return whether the user's checkpointer lacks what this call has added, up to the checkpoint `last_id`."""
+        head_id = await self._head_id()
+        if head_id is None:
+            return True
+        if head_id == last_id:
+            # If this pass has restored that checkpoint for an earlier call, it lacks any writes that this call added.
+            return self._thread_key in self._pass_state.restored
+        return head_id < last_id  # Checkpoint ids sort by time.
 
     @property
     def latest_config(self) -> Any:
@@ -300,12 +321,12 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         """The in-memory checkpointer, as of the last read. Reading from it makes no step."""
         return self._local
 
-    def with_saved_interrupt_ids(self, given: Any) -> Any:
+    def with_saved_interrupt_ids(self, graph_input: Any) -> Any:
         """Return the input for the call. If it answers interrupts by id, use the ids that the saved thread has."""
-        if not isinstance(given, Command) or not isinstance(given.resume, dict):
-            return given
-        resume = {self._pass_state.first_ids.get(key, key): answer for key, answer in given.resume.items()}
-        return Command(graph=given.graph, update=given.update, resume=resume, goto=given.goto)
+        if not isinstance(graph_input, Command) or not isinstance(graph_input.resume, dict):
+            return graph_input
+        resume = {self._pass_state.first_ids.get(key, key): answer for key, answer in graph_input.resume.items()}
+        return Command(graph=graph_input.graph, update=graph_input.update, resume=resume, goto=graph_input.goto)
 
     def suspend(self) -> None:
         """Note that the call's stream is yielding a chunk. The code may now read the thread, or abandon the stream."""
@@ -328,13 +349,13 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
 
     async def _write(self, log: CheckpointLog) -> None:
         """Write a log to the user's checkpointer, preceded by any checkpoints that were read and that it now lacks."""
-        for base in self._read_logs:
-            last_entry = base.entries[-1] if base.entries else None
-            if (
-                last_entry
-                and await self.saver.aget_tuple(self._config(last_entry["namespace"], last_entry["id"])) is None
-            ):
-                await base.apply(self.saver, self._configurable)
+        for read_log in self._read_logs:
+            if not read_log.entries:
+                continue
+            last_entry = read_log.entries[-1]
+            saved = await self.saver.aget_tuple(self._config(last_entry["namespace"], last_entry["id"]))
+            if saved is None:
+                await read_log.apply(self.saver, self._configurable)
         await log.apply(self.saver, self._configurable)
 
     def _config(self, namespace: str, id: str | None) -> dict[str, Any]:

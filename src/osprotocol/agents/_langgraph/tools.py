@@ -85,7 +85,8 @@ class NodeTools:
 
         Before raising an interrupt or an error, wait for the node's other executions, which would otherwise be cut off.
         """
-        self.running.add(ended := asyncio.get_running_loop().create_future())
+        ended = asyncio.get_running_loop().create_future()
+        self.running.add(ended)
         try:
             try:
                 return await self._invoke(node, state, config)
@@ -99,19 +100,22 @@ class NodeTools:
 
     async def _invoke(self, node: Any, state: Any, config: Any) -> Any:
         """Run a copy of a `ToolNode` whose calls go through `_run_or_skip`. If one call raises, wait for the others."""
-        node_copy, call_indexes, tasks = copy.copy(node), count(), set[Any]()
+        node_copy = copy.copy(node)
+        call_indexes = count()
+        tasks: set[Any] = set()
 
         # `ToolNode` calls this for every tool call before it awaits any. It is not async, so all finished calls are
         # known before the first tool runs.
-        def begin(asked: Any, *args: Any) -> Awaitable[Any]:
-            call = self._find_call(f"{next(call_indexes)} {digest_of([asked['name'], asked['args']])}", asked)
-            server = server_of(node.tools_by_name.get(asked["name"]))
-            return self._run_or_skip(
-                call, partial(call_checking_session, server, partial(node._arun_one, asked, *args)), state, tasks
-            )
+        def begin(tool_call: Any, *args: Any) -> Awaitable[Any]:
+            record_id = f"{next(call_indexes)} {digest_of([tool_call['name'], tool_call['args']])}"
+            call = self._find_call(record_id, tool_call)
+            server = server_of(node.tools_by_name.get(tool_call["name"]))
+            run_tool = partial(node._arun_one, tool_call, *args)
+            return self._run_or_skip(call, partial(call_checking_session, server, run_tool), state, tasks)
 
+        node_copy._arun_one = begin
         # `afunc` is bound to the original node, so bind it again to the copy.
-        node_copy._arun_one, node_copy.afunc = begin, MethodType(node.afunc.__func__, node_copy)
+        node_copy.afunc = MethodType(node.afunc.__func__, node_copy)
         try:
             return await node_copy.ainvoke(state, config)
         except Exception:
@@ -124,14 +128,17 @@ class NodeTools:
         The call counts as finished if its record has a result, and the answers that it used are still the same. A fork
         of the run may have other answers.
         """
-        if record_id not in self.calls.requested_by_record_id:
-            call = self.calls.requested_by_record_id[record_id] = RequestedCall(
-                record_id, tool_call, self.calls.visit.call_record(record_id)
-            )
-            if "result" in (fields := call.record.fields) and self.answers.use(fields["used"].get("answers", ())):
-                call.is_finished, call.used = True, fields["used"]
-                self._skipped.append(call)
-        return self.calls.requested_by_record_id[record_id]
+        if record_id in self.calls.requested_by_record_id:
+            return self.calls.requested_by_record_id[record_id]
+        call = RequestedCall(record_id, tool_call, self.calls.visit.call_record(record_id))
+        self.calls.requested_by_record_id[record_id] = call
+        fields = call.record.fields
+        # `use` also marks the answers as used.
+        if "result" in fields and self.answers.use(fields["used"].get("answers", ())):
+            call.is_finished = True
+            call.used = fields["used"]
+            self._skipped.append(call)
+        return call
 
     async def _run_or_skip(
         self, call: RequestedCall, run: Callable[[], Awaitable[Any]], state: Any, tasks: set[Any]
@@ -181,13 +188,17 @@ class NodeTools:
         - After an interrupt, LangGraph has reset the state, but the context still has its changes.
         - When LangGraph's retry policy repeats the node, the objects still have all changes.
         """
-        visit, info = self.calls.visit, get_runtime().execution_info
+        visit = self.calls.visit
+        info = get_runtime().execution_info
+        is_first_try = info is not None and info.node_attempt == 1
         # An execution that was recorded has a lower number than this one. Otherwise this execution replaces it.
-        if is_lost := call.record.fields["execution"] >= visit.executions:
+        is_lost = call.record.fields["execution"] >= visit.executions
+        if is_lost:
             call.record.update(execution=visit.executions)
             self.effects["writes"] += call.used.get("writes", ())
         for name, changes in call.record.fields["changes"].items():
-            if is_lost or (name.startswith("state") and info and info.node_attempt == 1):
+            was_reset = is_first_try and name.startswith("state")
+            if is_lost or was_reset:
                 self._trackers[name].apply(changes, has_displaced_steps=is_lost)
         for writes in call.used.get("sent", ()):
             self.send(_VALUES.load(writes))

@@ -47,10 +47,9 @@ class GraphCodec(StepCodec[Any]):
             case "command":
                 # A `ToolNode` compares `graph` with `Command.PARENT` by identity, so an equal string is not enough.
                 command_fields = self.load(data["fields"])
-                return Command(
-                    **command_fields
-                    | ({"graph": Command.PARENT} if command_fields.get("graph") == Command.PARENT else {})
-                )
+                if command_fields.get("graph") == Command.PARENT:
+                    command_fields["graph"] = Command.PARENT
+                return Command(**command_fields)
             case "send":
                 options = {"timeout": self.load(data["timeout"])} if "timeout" in data else {}
                 return Send(data["node"], self.load(data["arg"]), **options)
@@ -86,6 +85,7 @@ class EffectsCodec(GraphCodec):
             for name, stored in data["effects"].items():
                 self._effects[name][:] = stored
             data = {name: value for name, value in data.items() if name != "effects"}
+        # With `super()`, nested dicts would come back here, and lose a key that happens to be named ``effects``.
         return GraphCodec().load(data)
 
     def dump_error(self, error: Exception) -> Any:
