@@ -33,7 +33,32 @@ PAUSING_MESSAGE = "pausing; running steps finish first"
 """The message for a run that was paused while steps are still running."""
 _UNFINISHED_STATUSES = tuple(status for status in RunStatus if not status.is_final)
 _CANCEL_CURSOR = re.compile(r"([0-9]{1,18})\.([0-9]{1,18})\.([0-9]{1,4})\.([0-9]{1,4})")
-"""The cursor of `RunSelector._page_by_depth`: its last four arguments, joined by dots."""
+"""The text of a `_DepthCursor`: its four fields, joined by dots."""
+
+
+class _DepthCursor(NamedTuple):
+    """Where a cancel that is paged by depth continues. A *key* is a run's number in its store, in order of creation.
+
+    Attributes:
+        before_key: the current scan continues with the runs whose key is lower.
+        end_key: each further scan begins with the runs whose key is lower.
+        depth: the depth that the current scan selects.
+        max_depth: the greatest depth seen so far.
+    """
+
+    before_key: int
+    end_key: int
+    depth: int
+    max_depth: int
+
+    @classmethod
+    def parse(cls, text: str | None) -> _DepthCursor | None:
+        """Return the cursor that `to_text` has written; None for any other cursor."""
+        match = _CANCEL_CURSOR.fullmatch(text or "")
+        return None if match is None else cls(*map(int, match.groups()))
+
+    def to_text(self) -> str:
+        return ".".join(map(str, self))
 
 
 class Action(NamedTuple):
@@ -61,11 +86,11 @@ class Action(NamedTuple):
 ACTION_BY_NAME = {
     action.name: action
     for action in (
-        Action("pause", c.Pause, _UNFINISHED_STATUSES, False, "paused"),
-        Action("resume", c.Resume, _UNFINISHED_STATUSES, True, "resumed"),
-        Action("retry", c.RetryRun, (RunStatus.FAILED, RunStatus.CANCELLED), True, "retried"),
-        Action("retry-now", c.RetryNow, _UNFINISHED_STATUSES, True, "tries again now"),
-        Action("cancel", c.Cancel, _UNFINISHED_STATUSES, False, "cancelled"),
+        Action("pause", c.Pause, _UNFINISHED_STATUSES, is_oldest_first=False, done="paused"),
+        Action("resume", c.Resume, _UNFINISHED_STATUSES, is_oldest_first=True, done="resumed"),
+        Action("retry", c.RetryRun, (RunStatus.FAILED, RunStatus.CANCELLED), is_oldest_first=True, done="retried"),
+        Action("retry-now", c.RetryNow, _UNFINISHED_STATUSES, is_oldest_first=True, done="tries again now"),
+        Action("cancel", c.Cancel, _UNFINISHED_STATUSES, is_oldest_first=False, done="cancelled"),
     )
 }
 ACTION_BY_COMMAND = {action.command: action for action in ACTION_BY_NAME.values()}
@@ -91,7 +116,8 @@ class RunSelector:
     def __init__(
         self, engine: Engine, command: c.ControlCommand, run_filter: Filter, *, only_applicable: bool = False
     ) -> None:
-        self._engine, self._action = engine, ACTION_BY_COMMAND[type(command)]
+        self._engine = engine
+        self._action = ACTION_BY_COMMAND[type(command)]
         reject_empty(
             {
                 "workflow": run_filter.workflow,
@@ -133,38 +159,29 @@ class RunSelector:
         needs_depth_order = (
             self._action.name == "cancel" and run_filter.children is not False and run_filter.parent_id is None
         )
-        if needs_depth_order and (cursor_match := _CANCEL_CURSOR.fullmatch(cursor or "")):
-            return await self._page_by_depth(limit, find, *map(int, cursor_match.groups()))
+        if needs_depth_order and (depth_cursor := _DepthCursor.parse(cursor)) is not None:
+            return await self._page_by_depth(limit, find, depth_cursor)
         page = await self._engine.list_runs(run_filter, limit, cursor)
         if not needs_depth_order or page.next_cursor is None or not page.items:
             return self._in_order(page.items), page.next_cursor
         # Leave out the runs that start from now on, such as the child runs of a cleanup.
         end_key = (await find(page.items[0].id)).key + 1
         # Begin at depth 0, or at 1 if only child runs match. Depth 1 is always scanned, which reveals any deeper runs.
-        return await self._page_by_depth(limit, find, end_key, end_key, int(bool(run_filter.children)), 1)
+        first_depth = 1 if run_filter.children else 0
+        start = _DepthCursor(before_key=end_key, end_key=end_key, depth=first_depth, max_depth=1)
+        return await self._page_by_depth(limit, find, start)
 
     async def _page_by_depth(
-        self,
-        limit: int,
-        find: Callable[[str], Awaitable[RunState]],
-        before_key: int,
-        end_key: int,
-        depth: int,
-        max_depth: int,
+        self, limit: int, find: Callable[[str], Awaitable[RunState]], start: _DepthCursor
     ) -> tuple[list[RunSnapshot], str | None]:
         """Return a page of a cancel that takes all runs of depth 0 first, then those of depth 1, and so on.
 
-        The engine cannot filter by depth, so the list is scanned once for each depth, newest first.
-
-        Args:
-            limit: the most runs to return.
-            find: see `page`.
-            before_key: the current scan continues with the runs whose key is lower.
-            end_key: each further scan begins with the runs whose key is lower.
-            depth: the depth that the current scan selects.
-            max_depth: the greatest depth seen so far.
+        The engine cannot filter by depth, so the list is scanned once for each depth, newest first. `find` and the
+        result are those of `page`.
         """
-        runs, depth_by_id = list[RunSnapshot](), dict[str, int]()
+        before_key, end_key, depth, max_depth = start
+        runs: list[RunSnapshot] = []
+        depth_by_id: dict[str, int] = {}
 
         async def parent_of(run_id: str) -> str | None:
             return (await find(run_id)).parent_id
@@ -172,13 +189,16 @@ class RunSelector:
         while depth <= max_depth:
             async for run in runs_of(self._engine, replace(self._filter, children=depth > 0), str(before_key)):
                 # The scan for depth 0 lists no child runs, so it needs no lookup.
-                run_depth = depth and await _depth(run.id, parent_of, depth_by_id)
+                run_depth = 0 if depth == 0 else await _depth(run.id, parent_of, depth_by_id)
                 max_depth = max(max_depth, run_depth)
-                if run_depth == depth:
-                    if len(runs) == limit:
-                        return runs, f"{(await find(run.id)).key + 1}.{end_key}.{depth}.{max_depth}"
-                    runs.append(run)
-            depth, before_key = depth + 1, end_key
+                if run_depth != depth:
+                    continue
+                if len(runs) == limit:
+                    before_key = (await find(run.id)).key + 1  # so that the next page begins with this run
+                    return runs, _DepthCursor(before_key, end_key, depth, max_depth).to_text()
+                runs.append(run)
+            depth += 1
+            before_key = end_key
         return runs, None
 
     def _in_order(self, runs: Sequence[RunSnapshot]) -> list[RunSnapshot]:
@@ -201,7 +221,8 @@ async def _depth(run_id: str, parent_of: Callable[[str], Awaitable[str | None]],
 
 async def _parents_first(engine: Engine, runs: Sequence[RunSnapshot]) -> list[RunSnapshot]:
     """Sort runs by depth, keeping their order within each depth."""
-    run_by_id, depth_by_id = {run.id: run for run in runs}, dict[str, int]()
+    run_by_id = {run.id: run for run in runs}
+    depth_by_id: dict[str, int] = {}
 
     async def parent_of(run_id: str) -> str | None:
         return (run_by_id.get(run_id) or (await engine.get(run_id)).read()).parent_id
@@ -236,9 +257,10 @@ async def _cancel_in_batches(
 
     `runs` has the snapshots of those runs. If it is empty, they are read here.
     """
-    for run_id in () if runs else run_ids:
-        with suppress(OSProtocolError):  # the action reports it
-            runs.append((await engine.get(run_id)).read())
+    if not runs:
+        for run_id in run_ids:
+            with suppress(OSProtocolError):  # the action reports it
+                runs.append((await engine.get(run_id)).read())
     ordered_ids = [run.id for run in await _parents_first(engine, runs)]
     # `run_ids` adds the runs that could not be read. `_send_command` drops the duplicates.
     result_by_id = {result.run_id: result async for result in _send_command(engine, [*ordered_ids, *run_ids], command)}
@@ -310,7 +332,7 @@ async def _sort_oldest_first(engine: Engine, run_ids: Sequence[str]) -> list[str
     async def start_cursor(run_id: str) -> int:
         try:
             # Read the run's first event. Its cursor orders it among the events of all runs.
-            first_events = await engine.read_events(run_id, 0, 1)
+            first_events = await engine.read_events(run_id, after=0, limit=1)
         except OSProtocolError:
             return 0
         return first_events[0].cursor if first_events else 0

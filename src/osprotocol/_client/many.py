@@ -3,6 +3,9 @@
 Each run's idempotency key ends in its number in the batch. A set's order can differ between processes, so its inputs
 are sorted first, and a repeated call pairs the same keys with the same inputs. The caller still gets the ids in the
 set's own order. `Client` calls `in_key_order`, `store_runs` and `in_caller_order`, in that order.
+
+For example, if the caller's set yields "b" before "a", then "a" gets the first key and "b" the second, and the caller
+gets the id of "b" first. Inputs that are not a set keep their order throughout.
 """
 
 from __future__ import annotations
@@ -22,7 +25,8 @@ class _PendingRun(Protocol):
 
     Attributes:
         _data: the input, as JSON.
-        _index: the place of the input in the caller's set. `in_key_order` assigns it only for a set.
+        _index: the place of the input in the caller's set. `in_key_order` assigns it only for a set. Otherwise all runs
+            have the same index, and sorting by it changes nothing.
     """
 
     workflow: Workflow[..., Any]
@@ -40,15 +44,14 @@ def in_key_order(runs: list[R], inputs: Iterable[Any]) -> list[R]:
         return runs
     for index, run in enumerate(runs):
         run._index = index
-    return list(map(dict(zip(inputs, runs, strict=True)).__getitem__, in_order(inputs)))
+    run_by_input = dict(zip(inputs, runs, strict=True))
+    return [run_by_input[value] for value in in_order(inputs)]
 
 
 def in_caller_order(runs: list[R], items: list[T]) -> list[T]:
     """Reorder `items`, which has one item for each of `runs`, into the order of the caller's inputs."""
-    return [
-        items[sorted_index]
-        for _, sorted_index in sorted([(run._index, sorted_index) for sorted_index, run in enumerate(runs)])
-    ]
+    places = sorted([(run._index, key_index) for key_index, run in enumerate(runs)])
+    return [items[key_index] for _caller_index, key_index in places]
 
 
 async def store_runs(engine: Engine, runs: list[R], options: RunOptions | None) -> list[str]:
@@ -59,8 +62,11 @@ async def store_runs(engine: Engine, runs: list[R], options: RunOptions | None) 
     except IdempotencyConflictError:
         # Old releases only: they sorted neither a set of inputs nor the sets within an input. The keys may belong to
         # such a start, so try again with everything unsorted, if that makes a difference.
-        if (unsorted_inputs := in_caller_order(runs, list(map(unsorted_json_of, inputs)))) == inputs:
+        unsorted_inputs = in_caller_order(runs, [unsorted_json_of(data) for data in inputs])
+        if unsorted_inputs == inputs:
             raise
     run_ids = await engine.start_many(runs[0].workflow, unsorted_inputs, options)
     # These ids are in the caller's order. Put them back in the order of `runs`.
-    return list(map(dict(zip(in_caller_order(runs, runs), run_ids, strict=True)).__getitem__, runs))
+    runs_in_caller_order = in_caller_order(runs, items=runs)
+    id_by_run = dict(zip(runs_in_caller_order, run_ids, strict=True))
+    return [id_by_run[run] for run in runs]

@@ -82,10 +82,12 @@ def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) 
 def call_of(name: str, value: Any, id: str | None, by: str | None = None) -> Message:
     """Return a validated call. It gets a random id if it has none, so that it can safely be sent again."""
     max_characters = limits.IDEMPOTENCY_KEY_CHARACTERS
-    if id is not None and not 0 < len(id := str(id)) <= max_characters:
+    id = f"{Ids().bits(128):032x}" if id is None else str(id)
+    if not 0 < len(id) <= max_characters:
         raise InvalidOptionError("call.id", f"must have 1 to {max_characters} characters, not {len(id)}")
-    id = id or f"{Ids().bits(128):032x}"
-    return Message(check_name(name, "call name"), dump_untyped(value, f"call {name!r}", "message"), "", id, by)
+    return Message(
+        check_name(name, "call name"), dump_untyped(value, f"call {name!r}", "message"), key="", id=id, by=by
+    )
 
 
 class Responder:
@@ -136,18 +138,16 @@ class Responder:
         value: Any = None,
     ) -> Request:
         """Send one person's vote; see `Execution.approve`."""
-        person, edited_json = (
-            self._engine.person if by is None else by,
-            approval_text(value, "value of approve", "edit"),
-        )
+        person = self._engine.person if by is None else by
+        edited_json = approval_text(value, "value of approve", "edit")
         vote = c.Vote(
-            person,
-            approved,
-            request_id and normalize_id(request_id),
-            check_text(reason, "reason"),
-            seen,
-            channel,
-            edited_json,
+            by=person,
+            approved=approved,
+            request_id=request_id and normalize_id(request_id),
+            reason=check_text(reason, "reason"),
+            seen=seen,
+            channel=channel,
+            value=edited_json,
         )
         return await self._send(vote)
 
@@ -156,8 +156,8 @@ class Responder:
         try:
             answer_json = dump_untyped(value, "answer", "answer")
         except InvalidValueError as error:
-            # Each problem is a pair of a path and a message.
-            if is_json_limit_problem(error.problems[0][1]):
+            _path, message = error.problems[0]
+            if is_json_limit_problem(message):
                 raise  # the same error as for such JSON over HTTP
             raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
         # Parse only to raise for JSON that could not be read back.
@@ -180,7 +180,7 @@ class Responder:
 
     async def _send(self, command: c.Vote | c.Respond) -> Request:
         """Send a vote or an answer, and return the request as it is afterwards."""
-        prompt = current_prompt.get() or Prompt()
+        prompt = current_prompt.get() or Prompt()  # outside `attend`, nobody reads this one
         # Set this before sending, because `attend` may see the request close before this call returns.
         prompt.is_answered = True
         try:

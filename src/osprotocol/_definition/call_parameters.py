@@ -2,7 +2,11 @@
 
 A workflow has only named parameters, but a task accepts exactly the calls that its function accepts, including
 ``*args`` and ``**kwargs``. This subclass of `Parameters` (`parameters.py`) converts between such a call and the stored
-JSON object: `_values` turns a call into fields by name, and `_arguments` turns the fields back into a call.
+JSON object: `_values` turns a call into fields by name, and `_arguments` turns the fields back into a call. These
+two, `dump` and `schema` override the methods of `Parameters`.
+
+For ``def send(to, *files, retries=3)``, ``send("ann", "a.txt")`` is stored with the fields ``to="ann"``,
+``files=["a.txt"]`` and ``retries=3``.
 """
 
 from __future__ import annotations
@@ -39,21 +43,26 @@ class CallParameters(Parameters):
     def __init__(
         self, owner: str, parameters: Sequence[Parameter], types: Mapping[str, Any], *, is_decorated: bool
     ) -> None:
-        types, defaults = dict(types), dict[str, Any]()
+        types = dict(types)
+        defaults: dict[str, Any] = {}
         for parameter in parameters:
-            if parameter.kind is Parameter.VAR_POSITIONAL:
-                types[parameter.name], defaults[parameter.name] = GenericAlias(tuple, (types[parameter.name], ...)), ()
-            elif parameter.kind is Parameter.VAR_KEYWORD:
-                types[parameter.name], defaults[parameter.name] = GenericAlias(dict, (str, types[parameter.name])), {}
+            name = parameter.name
+            if parameter.kind is Parameter.VAR_POSITIONAL:  # `*args: T` is stored as `tuple[T, ...]`
+                types[name] = GenericAlias(tuple, (types[name], ...))
+                defaults[name] = ()
+            elif parameter.kind is Parameter.VAR_KEYWORD:  # `**kwargs: T` is stored as `dict[str, T]`
+                types[name] = GenericAlias(dict, (str, types[name]))
+                defaults[name] = {}
             elif parameter.default is not Parameter.empty:
-                defaults[parameter.name] = parameter.default
-                if parameter.default is None and types[parameter.name] is not Any:  # as in `user: str = None`
-                    types[parameter.name] = Optional[types[parameter.name]]  # noqa: UP045 - not every annotation supports `|`
+                defaults[name] = parameter.default
+                if parameter.default is None and types[name] is not Any:  # as in `user: str = None`
+                    types[name] = Optional[types[name]]  # noqa: UP045 - not every annotation supports `|`
         super().__init__(owner, {**types, POSITIONAL_COUNT_FIELD: int}, {**defaults, POSITIONAL_COUNT_FIELD: 0})
         # `POSITIONAL_COUNT_FIELD` belongs in the codec, but is not a parameter, so undo its effect on these two.
-        self._names, self._defaults = tuple(types), defaults
+        self._names = tuple(types)
+        self._defaults = defaults
         self._omitted_defaults = {
-            name for name, default in defaults.items() if _must_omit_default(default, types[name] is Any)
+            name for name, default in defaults.items() if _must_omit_default(default, is_undeclared=types[name] is Any)
         }
         """The parameters whose defaults must not be stored; see `_must_omit_default`."""
         self._signature = Signature(parameters)
@@ -69,6 +78,7 @@ class CallParameters(Parameters):
         return schema
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: LossReporter | None = None) -> bytes:
+        """Return the JSON of a call's arguments; with the defaults, unless the function is decorated."""
         values = self._values((args, kwargs))
         if not self._is_decorated:
             values.pop(POSITIONAL_COUNT_FIELD, None)
@@ -84,10 +94,11 @@ class CallParameters(Parameters):
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
         """Bind a call's ``(args, kwargs)`` to the signature, and return the fields to store, without defaults."""
-        if self._are_plain and not arguments[1] and len(arguments[0]) == len(self._names):
-            return dict(zip(self._names, arguments[0], strict=True))
+        args, kwargs = arguments
+        if self._are_plain and not kwargs and len(args) == len(self._names):
+            return dict(zip(self._names, args, strict=True))
         try:
-            bound = self._signature.bind(*arguments[0], **arguments[1])
+            bound = self._signature.bind(*args, **kwargs)
         except TypeError as error:
             signature_text = ", ".join(
                 str(parameter.replace(annotation=parameter.empty, default=parameter.empty))
@@ -97,10 +108,11 @@ class CallParameters(Parameters):
             if self._is_decorated:
                 problem += ". If its decorator changes the arguments, put @task on a plain function that calls it"
             raise InvalidValueError(self.what, (("$", problem),)) from None
-        positional_count = len(arguments[0])
-        return dict(bound.arguments) | (
-            {POSITIONAL_COUNT_FIELD: positional_count} if positional_count < len(bound.args) else {}
-        )
+        values = dict(bound.arguments)
+        # `bound.args` has every argument that could have been positional, even if the caller used its keyword.
+        if len(args) < len(bound.args):
+            values[POSITIONAL_COUNT_FIELD] = len(args)
+        return values
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
         """Rebuild a call's ``(args, kwargs)`` from its stored fields."""
@@ -110,31 +122,27 @@ class CallParameters(Parameters):
         defaults = self._defaults_before_positional(values) if self._is_decorated else self._defaults
         bound = BoundArguments(self._signature, {**defaults, **values})
         args, kwargs = bound.args, bound.kwargs
+        if positional_count is None:
+            return args, kwargs
         # `BoundArguments` makes every argument positional that can be. Turn the caller's keywords back into keywords.
-        if positional_count is not None:
-            passed_by_keyword = list(self._signature.parameters.values())[positional_count : len(args)]
-            if all(
-                parameter.kind is Parameter.POSITIONAL_OR_KEYWORD for parameter in passed_by_keyword
-            ):  # else the signature has changed
-                by_name = {
-                    parameter.name: value
-                    for parameter, value in zip(passed_by_keyword, args[positional_count:], strict=False)
-                }
-                return args[:positional_count], by_name | kwargs
-        return args, kwargs
+        passed_by_keyword = list(self._signature.parameters.values())[positional_count : len(args)]
+        if any(parameter.kind is not Parameter.POSITIONAL_OR_KEYWORD for parameter in passed_by_keyword):
+            return args, kwargs  # the signature has changed since the call was stored
+        keywords = [parameter.name for parameter in passed_by_keyword]
+        value_by_keyword = dict(zip(keywords, args[positional_count:], strict=False))
+        return args[:positional_count], value_by_keyword | kwargs
 
     def _defaults_before_positional(self, values: dict[str, Any]) -> dict[str, Any]:
-        """Return the defaults that must be passed so that later arguments without a keyword keep their places."""
+        """Return the defaults that must be passed so that later arguments without a keyword keep their places.
+
+        For ``def f(a=1, *rest)``, the values of ``rest`` can only be passed after a value for ``a``.
+        """
         positional_kinds = (Parameter.POSITIONAL_ONLY, Parameter.VAR_POSITIONAL)
         parameters = list(self._signature.parameters.values())
-        last_index = max(
-            (
-                index
-                for index, parameter in enumerate(parameters)
-                if parameter.kind in positional_kinds and parameter.name in values
-            ),
-            default=0,
-        )
+        last_index = 0  # of the last stored argument that cannot be passed by keyword
+        for index, parameter in enumerate(parameters):
+            if parameter.kind in positional_kinds and parameter.name in values:
+                last_index = index
         return {
             parameter.name: parameter.default
             for parameter in parameters[:last_index]
@@ -147,10 +155,11 @@ def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
     if not isinstance(error.__context__, ValidationError):
         return False
     paths = (path for path, message in error.problems if not _wording.is_problem_count(message))
+    # A path such as "$.order.items[0]" begins with the name of its argument.
     return all(re.split(r"[.\[]", path.removeprefix("$."))[0] in names for path in paths)
 
 
-def _must_omit_default(default: Any, is_undeclared: bool) -> bool:
+def _must_omit_default(default: Any, *, is_undeclared: bool) -> bool:
     """Return whether a default must be left out of the stored input.
 
     Old releases only: those up to 0.3.0 could not store such a default, so storing it would change the digests of
@@ -158,8 +167,10 @@ def _must_omit_default(default: Any, is_undeclared: bool) -> bool:
     """
     for part in (part for level, _ in levels_of(default) for part in level):
         cls = type(part)
-        is_subclass = issubclass(cls, date | time) and cls.__module__ != "datetime" and not scalars.name_of(cls)
+        # `scalars.name_of` recognizes the classes of numpy and pandas, which those releases could store.
+        is_date_subclass = issubclass(cls, date | time) and cls.__module__ != "datetime" and not scalars.name_of(cls)
         has_int_keys = issubclass(cls, dict) and int in map(type, part)
-        if is_lazy_text(cls) or (is_undeclared and (cls is bytes or is_subclass or has_int_keys)):
+        needs_declared_type = cls is bytes or is_date_subclass or has_int_keys
+        if is_lazy_text(cls) or (is_undeclared and needs_declared_type):
             return True
     return False

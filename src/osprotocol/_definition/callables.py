@@ -31,7 +31,8 @@ def is_async(function: Callable[..., Any]) -> bool:
     """
     wrapper: Any = function
     while not inspect.iscoroutinefunction(wrapper):
-        if _RUNNERS.intersection(getattr(getattr(wrapper, "__code__", None), "co_names", ())):
+        code = getattr(wrapper, "__code__", None)
+        if _RUNNERS.intersection(getattr(code, "co_names", ())):
             return False
         if isinstance(wrapper, partial):
             wrapper = wrapper.func

@@ -152,8 +152,9 @@ def task_settings(keywords: dict[str, Any]) -> tuple[dict[str, Any], dict[str, A
     Raises:
         InvalidOptionError: an option is unknown or invalid.
     """
-    for name in (name for name in keywords if name in _INSTEAD_OF_CELERY_OPTION):
-        raise InvalidOptionError(f"task.{name}", f"is an option of Celery; {_INSTEAD_OF_CELERY_OPTION[name]}")
+    for name in keywords:
+        if name in _INSTEAD_OF_CELERY_OPTION:
+            raise InvalidOptionError(f"task.{name}", f"is an option of Celery; {_INSTEAD_OF_CELERY_OPTION[name]}")
     # The keywords that both kinds have are split: `retry` and `timeout` go to the step, and `name`, `title` and `limit`
     # to the workflow. The step's own limit is called `step_limit`.
     step_keywords = [field.name for field in fields(StepOptions) if field.name not in (*_SETTINGS, "limit")]
@@ -190,11 +191,12 @@ def validate_schedule(workflow: str, rule: Any, zone: Any, parameters: Sequence[
         raise InvalidOptionError(f"{workflow}.{option}", error.problem) from None
     warn_of_rule(workflow, checked.text)
     variadic = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
-    if required := [
+    required = [
         parameter.name
         for parameter in parameters
         if parameter.default is parameter.empty and parameter.kind not in variadic
-    ]:
+    ]
+    if required:
         advice = "give each a default, or use client.schedule(...)"
         raise WorkflowDefinitionError(
             workflow, f"schedule= passes no arguments, but it needs {', '.join(required)}; {advice}"
@@ -288,10 +290,14 @@ def has_run_options(args: tuple[Any, ...], kwargs: dict[str, Any], parameters: S
     for arguments that were already rejected.
     """
     names = {*_RUN_OPTIONS, *map(to_camel, _RUN_OPTIONS)}
-    return not names.isdisjoint(kwargs.keys() - parameters) or any(
-        isinstance(argument, RunOptions) or (isinstance(argument, dict) and argument and argument.keys() <= names)
-        for argument in (*args, *kwargs.values())
-    )
+    other_keywords = kwargs.keys() - parameters
+    if not names.isdisjoint(other_keywords):
+        return True
+    for argument in (*args, *kwargs.values()):
+        is_dict_of_options = isinstance(argument, dict) and argument and argument.keys() <= names
+        if isinstance(argument, RunOptions) or is_dict_of_options:
+            return True
+    return False
 
 
 @cache
@@ -299,14 +305,14 @@ def _default_approval_config() -> ApprovalConfig:
     return ApprovalConfig()
 
 
-def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: str, **given: Any) -> ApprovalConfig:
-    """Return `config` with the keyword overrides in `given` applied. None means not given.
+def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: str, **overrides: Any) -> ApprovalConfig:
+    """Return `config` with the `overrides` applied. None means not given.
 
     Args:
         config: supplies the fields that are not overridden.
-        call: the name of the call that received `given`, for errors.
-        **given: fields of `ApprovalConfig`, or ``required``; ``timeout``, ``remind`` and ``escalate`` are seconds or
-            a timedelta.
+        call: the name of the call that received the overrides, for errors.
+        **overrides: fields of `ApprovalConfig`, or ``required``; ``timeout``, ``remind`` and ``escalate`` are seconds
+            or a timedelta.
 
     Raises:
         InvalidOptionError: an option is invalid.
@@ -314,7 +320,7 @@ def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: st
     if isinstance(config, dict):
         config = ApprovalConfig._from_dict(config, f"{call}.config")
     config = config or _default_approval_config()
-    changes = {name: value for name, value in given.items() if value is not None}
+    changes = {name: value for name, value in overrides.items() if value is not None}
     if not changes:
         return config
     if "required" in changes:

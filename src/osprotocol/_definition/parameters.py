@@ -8,8 +8,16 @@ of those fields, and a `Codec` validates it with pydantic. There are three direc
 - `read` turns JSON from an outside caller, such as HTTP or the command line, into a call.
 
 An outside caller may send a *bare* value: just the argument, as in ``7`` instead of ``{"order": 7}``. That is ambiguous
-if the argument is itself an object, so `as_named_fields` and the functions after it guess from the JSON Schema. A
-*loss* is a part of an argument that does not survive serialization. `call_parameters.py` has the subclass for tasks.
+if the argument is itself an object, so `as_named_fields` and the functions after it guess from the JSON Schema. For
+``def ship(order: Order)``, where ``Order`` has the field ``id``, `read` decides as follows:
+
+    7                        bare, because it is not an object
+    {"order": {"id": 7}}     named, because it has the parameter's name
+    {"id": 7}                bare, because it has a field of the type
+    {"colour": 1}            tried as named, and then as bare; see `_read_bare`
+
+A *loss* is a part of an argument that does not survive serialization. *Type metadata* is what JSON cannot say about a
+value (`_values/type_metadata.py`). `call_parameters.py` has the subclass for tasks.
 """
 
 from __future__ import annotations
@@ -70,7 +78,9 @@ class Parameters:
         self.what = f"input of workflow {owner!r}"
         self._names = tuple(types)
         self._defaults = defaults
-        self._is_remote = self.strict = False
+        self.strict = False
+        self._is_remote = False
+        """Whether only a server has the workflow's types; see `of_schema`."""
         self._positional = self._names[:positional]
         # A renamed parameter must never fall back to its default, so unknown fields are rejected.
         annotation_by_name = {name: with_binary_support(annotation) for name, annotation in types.items()}
@@ -134,9 +144,10 @@ class Parameters:
         A plain dataclass in an argument inherits the input's ``extra="forbid"``, so a stored input would stop loading
         once one of its fields is removed. The runtime then falls back to this copy.
         """
-        strict_dict, parameters = self._codec.annotation, copy(self)
+        strict_dict = self._codec.annotation
         lenient_dict: Any = cast(Any, TypedDict)(strict_dict.__name__, strict_dict.__annotations__)
         lenient_dict.__pydantic_config__ = strict_dict.__pydantic_config__ | {"extra": "ignore"}
+        parameters = copy(self)
         parameters._codec = Codec(lenient_dict, self.what, is_input=True)
         return parameters
 
@@ -151,7 +162,8 @@ class Parameters:
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
         """Convert a call's ``(args, kwargs)``, as `_arguments` returns them, back to values by parameter name."""
-        return dict(zip(self._positional, arguments[0], strict=True)) | arguments[1]
+        args, kwargs = arguments
+        return dict(zip(self._positional, args, strict=True)) | kwargs
 
     def without_removed(self, data: str | bytes, error: InvalidValueError) -> tuple[str, dict[str, Any]] | None:
         """Repair a stored input that `load` has rejected with `error`, by dropping the arguments of removed parameters.
@@ -164,7 +176,9 @@ class Parameters:
         if not isinstance(stored, dict) or not has_only_unknown_fields(error):
             return None
         removed = {f"$.{name}": stored.pop(name) for name in list(stored) if f"$.{name}" in unknown}
-        if len(removed) < len(unknown) or len(stored) < len(self._names):
+        has_unknown_nested_field = len(removed) < len(unknown)
+        lacks_argument = len(stored) < len(self._names)
+        if has_unknown_nested_field or lacks_argument:
             return None
         return encode(stored) + metadata_of(data), removed
 
@@ -211,8 +225,10 @@ class Parameters:
             return self.read_named(fields)
         except InvalidValueError:
             # If `as_named_fields` has wrapped the value, the bare interpretation is the one that has just failed.
-            is_untried = value is None or fields is value
-            arguments = self._read_bare(value) if len(self._names) == 1 and is_untried else None
+            was_wrapped = value is not None and fields is not value
+            if was_wrapped or len(self._names) != 1:
+                raise
+            arguments = self._read_bare(value)
             if arguments is None:
                 raise
             return arguments
@@ -242,30 +258,26 @@ class Parameters:
         Raises:
             InvalidValueError: the value has fields of the argument's type, but is not valid for that type.
         """
-        name, given_fields = self._names[0], value or {}
+        name = self._names[0]
+        given_fields = value or {}
         declared_fields = bare_fields(self.schema)
         # The caller did write {name: {...}}, and that was invalid. Read as a bare value, it would be ignored as an
         # unknown field, and a type whose fields all have defaults would hide the mistake.
-        if (
-            declared_fields
-            and name not in declared_fields
-            and isinstance(given_fields.get(name), dict)
-            and self._takes_empty_object()
-        ):
+        is_named_object = name not in declared_fields and isinstance(given_fields.get(name), dict)
+        if declared_fields and is_named_object and self._takes_empty_object():
             return None
         try:
             values = self._load_given({name: value})
         except InvalidValueError:
+            # If the caller wrote fields of the type, the value was meant as bare, and this error is the helpful one.
             if (given_fields.keys() - {name}) & declared_fields.keys():
                 raise
             return None
         # A model ignores unknown fields, so if all its fields have defaults, it would accept any typo.
-        is_ignored = (
-            given_fields
-            and not given_fields.keys() & declared_fields.keys()
-            and not _keeps_any(values[name], given_fields)
-        )
-        return None if is_ignored and self._takes_empty_object() else self._arguments(values)
+        has_only_undeclared_fields = bool(given_fields) and given_fields.keys().isdisjoint(declared_fields)
+        if has_only_undeclared_fields and not _keeps_any(values[name], given_fields) and self._takes_empty_object():
+            return None
+        return self._arguments(values)
 
     def _takes_empty_object(self) -> bool:
         """Return whether ``{}`` is a valid argument for the only parameter."""
@@ -285,7 +297,8 @@ class Parameters:
             InvalidValueError: the value does not match the parameters.
         """
         value, metadata = value if isinstance(value, ValueWithMetadata) else (value, "")
-        return self.dump(*(self.load(encode(value) + metadata) if metadata else self.read(value)))
+        args, kwargs = self.load(encode(value) + metadata) if metadata else self.read(value)
+        return self.dump(args, kwargs)
 
     def load(self, data: str | bytes, digest: str = _NAMED_PREFIX) -> Arguments:
         """Return the arguments of a call from its stored input.
@@ -304,6 +317,9 @@ class Parameters:
     ) -> bool:
         """Return whether a stored input equals that of a new call, when the current types load both.
 
+        A start uses this to check that an idempotency key is reused with the same input. A replay uses it, with the
+        stricter options, to recognize a recorded child run (`_runtime/calls/run_inputs.py`).
+
         Args:
             stored: the input of an existing run.
             digest: that run's `digest_of_input`.
@@ -317,22 +333,19 @@ class Parameters:
         """
         # Rewrite the stored input with the current types and defaults, ignoring losses, so that the bytes compare.
         rewritten = self.dump(*self.load(stored, digest), lambda what, losses: None)
-        # A stored input without type metadata may come from a release that wrote none, so compare only the JSON, unless
-        # the new input needs its metadata to load as the right classes. `digest_form` strips the metadata that digests
-        # do not cover.
-        ignores_metadata = (
-            not exactly
-            and not metadata_of(digest_form(metadata_of(stored).encode()))
-            and not provenance_of(data).is_needed
-        )
-        if rewritten == data or (ignores_metadata and without_metadata(rewritten) == without_metadata(data)):
+        ignores_metadata = not exactly and _may_ignore_metadata(stored, data)
+        if rewritten == data:
+            return True
+        if ignores_metadata and without_metadata(rewritten) == without_metadata(data):
             return True
         if exactly and notes_in(digest_form(rewritten)) != notes_in(digest_form(data)):
             return False
-        stored_values, new_values = self._codec.load(rewritten), self._codec.load(data)
-        return is_same(stored_values, new_values) and (
-            not as_written or canonical(stored_values) == canonical(new_values)
-        )
+        # Different bytes may still hold equal values, such as a set in another order.
+        stored_values = self._codec.load(rewritten)
+        new_values = self._codec.load(data)
+        if not is_same(stored_values, new_values):  # the function in `roundtrip.py`, not this method
+            return False
+        return not as_written or canonical(stored_values) == canonical(new_values)
 
     def _load_bare(self, data: str) -> dict[str, Any]:
         """Old releases only: load an input of 0.1, which is the only argument's bare value, or null for none."""
@@ -351,6 +364,17 @@ class Parameters:
         return tuple(map(values.pop, self._positional)), values
 
 
+def _may_ignore_metadata(stored: str | bytes, new: bytes) -> bool:
+    """Return whether two inputs may be compared by their JSON alone, without their type metadata.
+
+    A stored input without type metadata may come from a release that wrote none. The metadata of the new input then
+    counts only if that input needs it to load as the right classes.
+    """
+    # `digest_form` strips the metadata that digests do not cover, which does not count here either.
+    stored_metadata = metadata_of(digest_form(metadata_of(stored).encode()))
+    return not stored_metadata and not provenance_of(new).is_needed
+
+
 def _optional(annotation: Any, default: Any) -> Any:
     """Return the type of an optional field, with its default in the JSON Schema."""
     # Converting an iterator to JSON would use it up.
@@ -363,12 +387,12 @@ def _optional(annotation: Any, default: Any) -> Any:
     return NotRequired[Annotated[annotation, Field(json_schema_extra=schema_extra)]]
 
 
-def _keeps_any(argument: Any, given: Mapping[str, Any]) -> bool:
+def _keeps_any(argument: Any, fields: Mapping[str, Any]) -> bool:
     """Return whether an argument kept any field of the object that it was read from."""
     if isinstance(argument, RootModel):
-        return _keeps_any(argument.root, given)
+        return _keeps_any(argument.root, fields)
     if isinstance(argument, BaseModel):
-        return not argument.model_fields_set.isdisjoint(given)
+        return not argument.model_fields_set.isdisjoint(fields)
     return isinstance(argument, Mapping) and bool(argument)
 
 
@@ -390,7 +414,8 @@ def as_named_fields(value: Any, schema: Mapping[str, Any] | None) -> Any:
         return value
     if isinstance(value, dict):
         declared_fields = properties_of(schema["properties"][parameter], schema)
-        if parameter in value or parameter in declared_fields or not declared_fields.keys() & value.keys():
+        may_be_named = parameter in value or parameter in declared_fields
+        if may_be_named or declared_fields.keys().isdisjoint(value):
             return value
     return {parameter: value}
 
@@ -401,11 +426,14 @@ def as_named_fields_by_shape(value: Any, schema: Mapping[str, Any] | None) -> An
     This is for callers that cannot try both interpretations as `Parameters.read` does, because only a server has the
     types, or because a person has yet to complete the input.
     """
-    parameter, declared_fields = bare_parameter_name(schema), bare_fields(schema)
+    parameter = bare_parameter_name(schema)
+    declared_fields = bare_fields(schema)
     if isinstance(value, dict) and (other_keys := value.keys() - {parameter}):
         # A value like {"order": ..., "id": 7}, where the type has no field "order", is a named input with a stray key.
-        is_misnamed = bool(declared_fields) and parameter in value and parameter not in declared_fields
-        if not is_misnamed and (other_keys & declared_fields.keys() or other_bare_fields(schema) is not None):
+        if declared_fields and parameter in value and parameter not in declared_fields:
+            return as_named_fields(value, schema)
+        type_takes_other_keys = other_keys & declared_fields.keys() or other_bare_fields(schema) is not None
+        if type_takes_other_keys:
             return {parameter: value}
     return as_named_fields(value, schema)
 
@@ -435,5 +463,9 @@ def bare_parameter_name(schema: Mapping[str, Any] | None) -> str | None:
 
     Returns None if several parameters are required, or if there are no parameters.
     """
-    names = (schema or {}).get("required") or tuple((schema or {}).get("properties", ()))[:1]
-    return str(names[0]) if len(names) == 1 else None
+    if schema is None:
+        return None
+    if required := schema.get("required"):
+        return str(required[0]) if len(required) == 1 else None
+    names = list(schema.get("properties", ()))
+    return str(names[0]) if names else None

@@ -62,15 +62,16 @@ def parse_address(url: str) -> Address:
     if parts.query or parts.fragment or PASSWORD_SETTING.search(url):
         raise InvalidOptionError("url", "has a query or fragment; use http://HOST:PORT")
     host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
-    is_local, is_plain = is_loopback(parts.hostname), parts.scheme == "http"
-    if is_plain and not is_local and os.environ.get("OSP_ALLOW_HTTP") != "1":
+    is_local = is_loopback(parts.hostname)
+    is_unencrypted = parts.scheme == "http"
+    if is_unencrypted and not is_local and os.environ.get("OSP_ALLOW_HTTP") != "1":
         raise InvalidOptionError(
             "url",
             f"http://{host} would send the token unencrypted to another machine; "
             f"use https, or set OSP_ALLOW_HTTP=1 if you trust the network",
         )
-    normalized_url = f"{parts.scheme}://{host}{'' if port is None else f':{port}'}{parts.path.rstrip('/')}"
-    return Address(normalized_url, is_local, is_plain)
+    host_and_port = host if port is None else f"{host}:{port}"
+    return Address(f"{parts.scheme}://{host_and_port}{parts.path.rstrip('/')}", is_local, is_unencrypted)
 
 
 def _has_credentials(url: str) -> bool:

@@ -1,9 +1,8 @@
 """Builds the paths, bodies and query parameters of the requests that `HttpEngine` sends. Pure.
 
 User values (inputs, answers, payloads) arrive here as JSON text, which may end in type metadata: whitespace that
-parsing would drop. So bodies are spliced together from text, and user values are inserted unchanged. ``[:-1]`` and
-``[1:]`` cut off an object's closing or opening brace, so that fields can be added. The routes that read these requests
-are in `server/routes/`.
+parsing would drop. So bodies are spliced together from text, and user values are inserted unchanged: see `_merged` and
+`_field`. The routes that read these requests are in `server/routes/`.
 """
 
 from __future__ import annotations
@@ -85,15 +84,10 @@ def start_many_bodies(
     Raises:
         NotSupportedError: the options have functions, which cannot be sent.
     """
-    options_field, start = _options_field(options), 0
+    options_field = _options_field(options)
+    start = 0
     while start < len(inputs):
-        end, batch_bytes = start, 0
-        # A batch always takes its first input, however large that is.
-        while end < min(len(inputs), start + _MAX_BATCH_INPUTS) and (
-            end == start or batch_bytes + len(inputs[end]) < _MAX_BATCH_BYTES
-        ):
-            batch_bytes += len(inputs[end]) + 1
-            end += 1
+        end = _end_of_batch(inputs, start)
         batch = b",".join(inputs[start:end])
         yield b'{"workflow":%b,"inputs":[%b],"first":%d%b}' % (
             encode(workflow).encode(),
@@ -104,38 +98,62 @@ def start_many_bodies(
         start = end
 
 
+def _end_of_batch(inputs: Sequence[bytes], start: int) -> int:
+    """Return the index after the last input of the batch that begins at `start`."""
+    max_end = min(len(inputs), start + _MAX_BATCH_INPUTS)
+    batch_bytes = len(inputs[start])  # a batch always takes its first input, however large that is
+    for index in range(start + 1, max_end):
+        batch_bytes += len(b",") + len(inputs[index])
+        if batch_bytes >= _MAX_BATCH_BYTES:
+            return index
+    return max_end
+
+
+def _field(name: str, value_json: str) -> bytes:
+    """Return a JSON object with one field, whose value is `value_json` unchanged."""
+    return f'{{"{name}":{value_json}}}'.encode()
+
+
+def _merged(*json_objects: bytes) -> bytes:
+    """Join JSON objects into one, without parsing them: ``{"a":1}`` and ``{"b":2}`` become ``{"a":1,"b":2}``."""
+    contents = [json_object[1:-1] for json_object in json_objects if json_object != b"{}"]
+    return b"{" + b",".join(contents) + b"}"
+
+
 def _options_field(options: RunOptions | None) -> bytes:
     """Return the ``options`` field of a body, with a leading comma; empty if there are no options."""
     refuse_connection(options)
-    if options is not None and options.has_functions:
+    if options is None:
+        return b""
+    if options.has_functions:
         raise NotSupportedError(
             "a function in RunOptions", "http", "use @workflow(options=...) in the code of the server's workers"
         )
-    if options is not None and options.limit is not None and options.limit.key_of is not None:
+    if options.limit is not None and options.limit.key_of is not None:
         raise NotSupportedError(
             "a function as the key of a Limit for many runs",
             "http",
             "use @workflow(limit=...) in the code of the server's workers",
         )
-    return b"" if options is None else b',"options":' + encode(options.to_wire()).encode()
+    return b',"options":' + encode(options.to_wire()).encode()
 
 
 def message_body(message: Message) -> bytes:
     """Return the body that sends a message."""
     fields = {"name": message.name, "key": message.key, "id": message.id}
-    return encode(fields).encode()[:-1] + b',"value":' + message.value.encode() + b"}"
+    return _merged(encode(fields).encode(), _field("value", message.value))
 
 
 def call_body(call: Message, timeout_ms: int | None) -> bytes:
     """Return the body that sends a call to a run and waits for the reply."""
     fields = {"name": call.name, "id": call.id, "timeoutMs": timeout_ms}
-    return f'{encode(fields)[:-1]},"value":{call.value}}}'.encode()
+    return _merged(encode(fields).encode(), _field("value", call.value))
 
 
 def schedule_body(schedule: NewSchedule) -> bytes:
     """Return the body that creates or replaces a schedule: its own fields, followed by those of a start."""
     fields = {"name": schedule.name, "rule": schedule.rule, "zone": schedule.zone, "overlap": schedule.overlap}
-    return encode(fields).encode()[:-1] + b"," + start_body(schedule.workflow, schedule.data, schedule.options)[1:]
+    return _merged(encode(fields).encode(), start_body(schedule.workflow, schedule.data, schedule.options))
 
 
 def schedule_path(name: str, action: str) -> str:
@@ -165,6 +183,7 @@ def path_and_body_of(run_id: str, command: c.Command) -> tuple[str, bytes]:
     Raises:
         NotSupportedError: the command is internal to the engine, so the API has no route for it.
     """
+    # `following` marks a command that the engine passes on to a related run, so a client never sends one.
     match command:
         case c.Pause(following=False):
             return run_path(run_id, "/pause"), body_of(ReasonBody(reason=command.reason))
@@ -181,12 +200,12 @@ def path_and_body_of(run_id: str, command: c.Command) -> tuple[str, bytes]:
             verb = "/approve" if command.approved else "/reject"
             body = body_of(VoteBody(reason=command.reason, seen=command.seen, channel=command.channel))
             if command.value is not None:
-                # Put the value first. No comma follows it if the rest of the body is "{}".
-                body = b'{"value":' + command.value.encode() + (b"," if len(body) > 2 else b"") + body[1:]
+                body = _merged(_field("value", command.value), body)
             return _answer_path(run_id, command.request_id, verb, "approval"), body
         case c.Respond():
-            seen = b"" if command.seen is None else b',"seen":' + encode(command.seen).encode()
-            body = b'{"value":' + command.answer.encode() + seen + b"}"
+            body = _field("value", command.answer)
+            if command.seen is not None:
+                body = _merged(body, _field("seen", encode(command.seen)))
             return _answer_path(run_id, command.request_id, "/respond", "input"), body
         case c.Delegate():
             body = body_of(DelegateBody(to=command.to, reason=command.reason))
@@ -227,8 +246,10 @@ def _gate_body(command: c.OpenRequest) -> bytes:
     on_reject: Any = command.on_reject
     schema = decode(command.schema)
     gate = GateBody(kind="approval", prompt=command.prompt, config=config, schema=schema, on_reject=on_reject)
-    payload_field = b"" if command.payload is None else b',"payload":' + _with_file_contents(command.payload).encode()
-    return body_of(gate)[:-1] + payload_field + b"}"
+    if command.payload is None:
+        return body_of(gate)
+    payload_field = _field("payload", _with_file_contents(command.payload))
+    return _merged(body_of(gate), payload_field)
 
 
 def _with_file_contents(payload: str) -> str:

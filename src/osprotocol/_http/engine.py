@@ -207,15 +207,14 @@ class HttpEngine:
                     wakeup.set()
 
     def _publish_update(
-        self, detail: dict[str, Any], listener: Listener | None, generation: int, reply: Any = None
+        self, detail: dict[str, Any], listener: Listener | None = None, generation: int = 0, reply: Any = None
     ) -> Update:
         """Return the `Update` for a response, notify the run's existing listeners, and subscribe a new one.
 
         Args:
             detail: the run, as the server has returned it.
             listener: the listener to subscribe, if any.
-            generation: what `Watches.generation` returned before the request. Unused without a listener, so callers
-                pass 0.
+            generation: what `Watches.generation` returned before the request. Unused without a listener.
             reply: see `Update.reply`.
         """
         update = ReceivedUpdate(detail, reply=reply)
@@ -300,11 +299,13 @@ class HttpEngine:
             # A test may have frozen the time of this process, but not that of the server.
             start_at = for_server(options.start_at, self.clock)
             options = replace(options, start_at=start_at, expires=for_server(options.expires, self.clock))
-        base_options, inherited = options or no_options(), inherited_starters()
+        base_options = options or no_options()
+        inherited = inherited_starters()
         if not inherited:
             return await post(options)
         try:
-            return await post(replace(base_options, by=tuple(dict.fromkeys((*base_options.starters, *inherited)))))
+            starters = tuple(dict.fromkeys((*base_options.starters, *inherited)))  # in order, without duplicates
+            return await post(replace(base_options, by=starters))
         except InvalidValueError as error:
             # Old releases only: such a server rejects `by`. Unless the caller has set it, start without it.
             if base_options.by is not None or [path for path, _ in error.problems] != ["$.options.by"]:
@@ -326,21 +327,21 @@ class HttpEngine:
     ) -> Update:
         generation = self.watches.generation()
         path = bodies.run_path(run_id, f"/{kind}")
-        body, token = bodies.retry_or_fork_body(kind, after_step, again), await self._token_for(by or self.person)
+        body = bodies.retry_or_fork_body(kind, after_step, again)
+        token = await self._token_for(by or self.person)
         detail = await self.transport.post(path, body, token=token)
         return self._publish_update(detail, listener, generation, reply=detail["id"])
 
     @_calls_server
     async def execute(self, run_id: str, command: c.Command) -> Update:
         path, body = bodies.path_and_body_of(run_id, command)
-        response_json = await self.transport.post(
-            path, body, token=await self._token_for(getattr(command, "by", self.person))
-        )
+        token = await self._token_for(getattr(command, "by", self.person))
+        response_json = await self.transport.post(path, body, token=token)
         if isinstance(command, c.Pause | c.Resume | c.Cancel | c.RetryNow):  # these routes return the run
-            return self._publish_update(response_json, None, 0, reply=True)
+            return self._publish_update(response_json, reply=True)
         # The other routes return the request that was opened or answered, so read the run separately.
         detail = await self.transport.get(bodies.run_path(run_id))
-        return self._publish_update(detail, None, 0, reply=load_request(response_json))
+        return self._publish_update(detail, reply=load_request(response_json))
 
     async def steer(self, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
         for start in range(0, len(run_ids), limits.PAGE_SIZE):
@@ -349,13 +350,16 @@ class HttpEngine:
 
     @_calls_server
     async def _control_batch(self, run_ids: Sequence[str], command: c.ControlCommand) -> list[BulkResult]:
-        body, token = bodies.bulk_body(run_ids, command), await self._token_for(command.by)
-        return [
-            load(BulkResult, item) for item in (await self.transport.post("/runs/bulk", body, token=token))["items"]
-        ]
+        body = bodies.bulk_body(run_ids, command)
+        token = await self._token_for(command.by)
+        response_json = await self.transport.post("/runs/bulk", body, token=token)
+        return [load(BulkResult, result_json) for result_json in response_json["items"]]
 
     async def _token_for(self, by: str) -> Token | None:
         """Check that `by` is the signed-in person. Return None, so that `Transport.post` uses the client's token.
+
+        This is a hook: the engine in `tests/conformance/scenarios/http.py` overrides it, to fetch a token of `by` and
+        so act as several people.
 
         Raises:
             NotPermittedError: `by` is another person.
@@ -407,11 +411,13 @@ class HttpEngine:
 
     async def _post_schedule(self, path: str, body: bytes, by: str | None) -> ScheduleInfo:
         """Post a change of a schedule, and return the schedule."""
-        return load(ScheduleInfo, await self.transport.post(path, body, token=await self._token_for(by or self.person)))
+        token = await self._token_for(by or self.person)
+        return load(ScheduleInfo, await self.transport.post(path, body, token=token))
 
     @_calls_server
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
-        body, token = bodies.body_of(BackfillBody(start=start, end=end)), await self._token_for(by or self.person)
+        body = bodies.body_of(BackfillBody(start=start, end=end))
+        token = await self._token_for(by or self.person)
         response_json = await self.transport.post(bodies.schedule_path(name, "backfill"), body, token=token)
         return [str(run_id) for run_id in response_json["runIds"]]
 
@@ -423,7 +429,8 @@ class HttpEngine:
 
     @_calls_server
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
-        path, generation = bodies.run_path(run_id), self.watches.generation()
+        path = bodies.run_path(run_id)
+        generation = self.watches.generation()
         detail, log_page = await asyncio.gather(
             self.transport.get(path), self.transport.get(path + "/logs", _newest_query(limits.LOG_LINES_IN_MEMORY))
         )
@@ -501,7 +508,8 @@ class HttpEngine:
         if run_id is not None:
             # The id may be shortened, but `_on_message` compares whole ids.
             run_id = ReceivedUpdate(await self.transport.get(bodies.run_path(run_id))).run_id
-        wakeup, initial_after = asyncio.Event(), after
+        wakeup = asyncio.Event()
+        initial_after = after
         self._run_id_by_wakeup[wakeup] = run_id
         self.stream.ensure_started()
         try:
@@ -590,8 +598,8 @@ class HttpEngine:
         await self.transport.delete(bodies.run_path(run_id))
 
     async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
-        # False: keep the runs that the pruned runs have started.
-        return (await self.prune_and_report(older_than, only or Filter(), False)).runs
+        # Keep the runs that the pruned runs have started.
+        return (await self.prune_and_report(older_than, only or Filter(), started=False)).runs
 
     @_calls_server
     async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
@@ -643,7 +651,8 @@ class HttpEngine:
     @_calls_server
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
         path = f"/{kind}s/{check_name(name, f'{kind} name')}/{'pause' if paused else 'resume'}"
-        body, token = bodies.body_of(ReasonBody(reason=reason)), await self._token_for(by)
+        body = bodies.body_of(ReasonBody(reason=reason))
+        token = await self._token_for(by)
         return load(PauseInfo, await self.transport.post(path, body, token=token))
 
     @_calls_server

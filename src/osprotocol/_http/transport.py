@@ -79,6 +79,12 @@ def _suppress_notes_rejection() -> Iterator[None]:
             raise
 
 
+def _content_type_of(response: httpx2.Response) -> str:
+    """Return the content type of a response without parameters, such as its charset."""
+    content_type: str = response.headers.get("content-type", "")
+    return content_type.partition(";")[0]
+
+
 class Transport:
     """The connections and requests of one client to one server.
 
@@ -130,12 +136,9 @@ class Transport:
                 timeout=httpx2.Timeout(_RESPONSE_TIMEOUT_S, connect=_CONNECT_TIMEOUT_S, pool=None),
                 trust_env=not address.is_local,  # never reach this machine through a proxy
             )
-            # Live streams get their own, unbounded pool. They hold their connections, and would exhaust the bounded
-            # one.
-            self._request_pool, self._stream_pool = (
-                new_pool(),
-                new_pool(limits=httpx2.Limits(max_keepalive_connections=0)),
-            )
+            self._request_pool = new_pool()
+            # Live streams get an unbounded pool. They hold their connections, and would exhaust the bounded one.
+            self._stream_pool = new_pool(limits=httpx2.Limits(max_keepalive_connections=0))
         except httpx2.InvalidURL as error:
             raise InvalidOptionError("url", f"{address.url!r} is not usable: {error}") from None
         self._stream_timeout = httpx2.Timeout(_STREAM_TIMEOUT_S, connect=_CONNECT_TIMEOUT_S, pool=None)
@@ -179,7 +182,7 @@ class Transport:
         Args:
             path: relative to `API`.
             body: a JSON object.
-            token: the token to send instead of the client's own.
+            token: the token to send instead of the client's own. Only tests have one; see `HttpEngine._token_for`.
 
         Raises:
             UnreachableError: the server does not respond. The request may or may not have taken effect.
@@ -228,10 +231,13 @@ class Transport:
                 except self._invalid_url as url_error:
                     raise InvalidOptionError("filter", f"cannot be part of a URL: {url_error}") from None
                 except (self._transport_error, UnreachableError) as cause:
-                    error, delay_s = self._connection_error(cause), next(delays_s, None)
+                    error = self._connection_error(cause)
+                    delay_s = next(delays_s, None)
                 except TooManyRequestsError as rate_limit_error:
                     # The request had no effect. If a try is left, wait for as long as the server says.
-                    error, delay_s = rate_limit_error, next(delays_s, None) and rate_limit_error.retry_after_s
+                    error = rate_limit_error
+                    has_try_left = next(delays_s, None) is not None
+                    delay_s = rate_limit_error.retry_after_s if has_try_left else None
                 if delay_s is None or delay_s > _MAX_RETRY_DELAY_S:
                     raise error from None
                 await asyncio.sleep(delay_s)
@@ -285,7 +291,7 @@ class Transport:
 
     def _read_bytes(self, response: httpx2.Response) -> Any:
         """Return the body of a successful JSON response unparsed. `_read_json` handles any other response."""
-        is_json = response.headers.get("content-type", "").partition(";")[0] == _JSON
+        is_json = _content_type_of(response) == _JSON
         return response.content if response.is_success and is_json else self._read_json(response)
 
     def _read_file(self, response: httpx2.Response) -> Any:
@@ -293,7 +299,8 @@ class Transport:
 
     def _read_json(self, response: httpx2.Response) -> Any:
         """Return the parsed JSON of a response, or None for 204. Raise the matching error for a failure."""
-        status, content_type = response.status_code, response.headers.get("content-type", "").partition(";")[0]
+        status = response.status_code
+        content_type = _content_type_of(response)
         if status == 204:
             return None
         server_url = self.address.url
@@ -337,11 +344,11 @@ class Transport:
             OSProtocolError: the server has responded with that error.
         """
         # "return=minimal" leaves out large values. A stream only signals a change; the values are read afterwards.
-        all_headers = {"Accept": _STREAM, "Prefer": "return=minimal", **headers, **self._auth_headers(None)}
+        all_headers = {"Accept": _STREAM, "Prefer": "return=minimal", **headers, **self._auth_headers(token=None)}
         try:
             response = await self._send("GET", path, headers=all_headers, timeout=self._stream_timeout, stream=True)
             async with aclosing(response):
-                if response.headers.get("content-type", "").partition(";")[0] != _STREAM:
+                if _content_type_of(response) != _STREAM:
                     # This is probably an error response, for which `_read_json` raises.
                     await response.aread()
                     self._read_json(response)

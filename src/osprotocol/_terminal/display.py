@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from rich.progress import Progress
 
 _MAX_STEPS_SHOWN = 2
+_MAX_MESSAGE_CHARACTERS = 60
+_MAX_STEP_PROGRESS_CHARACTERS = 40
 _REDRAW_INTERVAL_S = 0.1
 _FRAME = re.compile(r'File ".*", line \d+')
 """Matches the file and line of a frame in a traceback."""
@@ -88,6 +90,7 @@ class BarDisplay(Display):
         """Guards `_is_shown` and drawing, which the event loop and the animation thread share."""
         self._is_shown = False
         self._was_hidden = False
+        """Whether `hide` has ever been called, which tells a reappearance of the bar from its first appearance."""
         self._shown_tracebacks: set[tuple[str | None, tuple[str, ...]]] = set()
         """The (step name, frames) of each traceback that has been printed."""
 
@@ -134,7 +137,8 @@ class BarDisplay(Display):
             count=count_text(run.progress),
         )
         with self._lock:
-            is_reappearing, self._is_shown = not self._is_shown, True
+            is_reappearing = not self._is_shown
+            self._is_shown = True
             # The bar is hidden during our own prompts. When it reappears, the user's Enter has ended the prompt's line.
             self._status_line.reclaim(is_line_ended=is_reappearing and self._was_hidden)
             if is_reappearing:
@@ -185,18 +189,20 @@ def _new_progress() -> Progress:
 
 def bar_text(run: RunSnapshot) -> str:
     """Return the description in front of the bar."""
-    message = for_terminal(clean(run.progress.message or ""))[:60]
+    message = for_terminal(clean(run.progress.message or ""))[:_MAX_MESSAGE_CHARACTERS]
     return f"{run.workflow} {state_text(run)}{f': {message}' if message else ''}"
 
 
 def running_text(running: Sequence[StepRecord]) -> str:
     """Return the bar's text about the running steps, with their progress and elapsed time."""
-    texts = [
-        f" · {clean(step.name)}{progress_text(step.progress)[:40]} {duration(so_far(step.started_at))}"
-        for step in running[:_MAX_STEPS_SHOWN]
-        if step.started_at is not None
-    ]
-    return "".join(texts) + (f" · {len(running) - _MAX_STEPS_SHOWN} more" if len(running) > _MAX_STEPS_SHOWN else "")
+    text = ""
+    for step in running[:_MAX_STEPS_SHOWN]:
+        if step.started_at is not None:
+            progress = progress_text(step.progress)[:_MAX_STEP_PROGRESS_CHARACTERS]
+            text += f" · {clean(step.name)}{progress} {duration(so_far(step.started_at))}"
+    if len(running) > _MAX_STEPS_SHOWN:
+        text += f" · {len(running) - _MAX_STEPS_SHOWN} more"
+    return text
 
 
 def limits_text(run: RunSnapshot) -> str:
@@ -225,7 +231,8 @@ def progress_text(progress: ExecutionProgress | None) -> str:
 def log_text(line: LogLine) -> str:
     """Format a log line. Multi-line fields, such as a traceback, are indented below it."""
     step = f" [{clean(line.step)}]" if line.step else ""
-    text, multiline_fields = f"{line.at:%H:%M:%S} {clean(line.level)}{step} {clean(line.message)}", ""
+    text = f"{line.at:%H:%M:%S} {clean(line.level)}{step} {clean(line.message)}"
+    multiline_fields = ""
     for name, value in line.fields.items():
         if isinstance(value, str) and "\n" in value.rstrip("\n"):
             multiline_fields += f"\n  {clean(name)}:\n" + indent(clean(value.rstrip("\n"), lines=True), "    ")

@@ -38,8 +38,13 @@ _log = logging.getLogger("osprotocol")
 
 _GroupKey: TypeAlias = tuple[Hashable, ...]
 """A group key: the values that all alerts of a series have in common."""
-_LogMessage: TypeAlias = tuple[Any, ...]
-"""A template and its arguments. Error trackers group records by their templates."""
+
+
+class _LogMessage(NamedTuple):
+    """A ``%s`` template and its arguments. They stay apart, because error trackers group records by their templates."""
+
+    template: str
+    args: tuple[Any, ...]
 
 
 class FailureCause(NamedTuple):
@@ -60,17 +65,27 @@ class FailureCause(NamedTuple):
     items: tuple[str, ...] = ()
 
 
+class _FailedRun(NamedTuple):
+    """The arguments of a call of `Alerts.failed`."""
+
+    run_id: str
+    workflow: str
+    error_type: str
+    message: str
+    cause: FailureCause
+
+
 @dataclass(slots=True)
 class _Series:
     """The alerts with one group key, about different runs.
 
     Attributes:
         level: the log level.
-        `attributes`: the log record attributes that all these alerts share.
+        attributes: the log record attributes that all these alerts share.
         summary: the template and arguments of the summary, without its first argument, the count.
-        `logged`: how many alerts were logged individually.
+        logged: how many alerts were logged individually.
         suppressed: how many alerts were only counted since the last summary.
-        `interval_s`: the delay before the next summary.
+        interval_s: the delay before the next summary.
         timer: logs the next summary, or ends the series.
     """
 
@@ -86,7 +101,8 @@ class _Series:
 class Alerts:
     """Logs alerts about runs: the first few of each series individually, then periodic counts of the rest.
 
-    The log records have the attribute ``is_alert``, and ``run_id`` if they are about one run.
+    The log records have the attribute ``is_alert``, and ``run_id`` if they are about one run. That of
+    `unknown_workflow` has neither.
 
     Attributes:
         command: how to invoke `osp` for these runs. Alerts quote it in their advice.
@@ -106,8 +122,8 @@ class Alerts:
         """The keys of the alerts that are logged only once. Like `_awaited`, it is a dict used as an ordered set."""
         self._awaited: dict[str, None] = {}
         """The ids of the runs whose result a caller in this process awaits."""
-        self._failures: list[tuple[str, str, str, str, FailureCause]] = []
-        """The arguments of the `failed` calls that are waiting for `_GRACE_S` to pass."""
+        self._failures: list[_FailedRun] = []
+        """The failures whose alerts are waiting for `_GRACE_S` to pass."""
 
     def await_result(self, run_id: str) -> None:
         """Record that a caller in this process awaits a run's result, and so will see its failure."""
@@ -122,14 +138,15 @@ class Alerts:
         """Log that a run ended `failed`: at INFO if this process awaits its result, otherwise at ERROR."""
         if not self._failures:
             asyncio.get_running_loop().call_later(_GRACE_S, self._log_failures)
-        self._failures.append((run_id, workflow, error_type, message, cause))
+        self._failures.append(_FailedRun(run_id, workflow, error_type, message, cause))
 
     def _log_failures(self) -> None:
         failures, self._failures = self._failures, []
         for failure in failures:
-            self._log_failure(*failure)
+            self._log_failure(failure)
 
-    def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str, cause: FailureCause) -> None:
+    def _log_failure(self, failure: _FailedRun) -> None:
+        run_id, workflow, error_type, message, cause = failure
         level = logging.INFO if run_id in self._awaited else logging.ERROR
         reason = with_items(_one_line(without_run_suffix(f"{error_type}: {message}", run_id)), cause.items)
         group_key = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
@@ -141,37 +158,44 @@ class Alerts:
             self._stack_logged_at[group_key] = monotonic_s()
             _evict_oldest(self._stack_logged_at)
         error_description = cause.error_type if cause.step is None else f"{cause.error_type} in step {cause.step!r}"
+        attributes: dict[str, Any] = {
+            "run_id": run_id,
+            "workflow": workflow,
+            "step": cause.step,
+            "error_type": cause.error_type,
+        }
+        if not needs_traceback:
+            attributes["repeats"] = (
+                1  # as in a summary: how many repetitions of a logged failure this record stands for
+            )
         self._log_or_count(
-            group_key,
-            level,
-            {"run_id": run_id, "workflow": workflow, "step": cause.step, "error_type": cause.error_type}
-            | ({} if needs_traceback else {"repeats": 1}),
-            ("run %s of workflow %r failed: %s; see: %s logs %s", run_id, workflow, reason, self.command, run_id),
-            (
-                "%s more runs of workflow %r failed with %s; see: %s list --status failed --workflow %s",
-                *(workflow, error_description, self.command, system.quote(workflow)),
+            group_key=group_key,
+            level=level,
+            attributes=attributes,
+            line=_LogMessage(
+                "run %s of workflow %r failed: %s; see: %s logs %s", (run_id, workflow, reason, self.command, run_id)
             ),
-            cause.error if needs_traceback else None,
+            summary=_LogMessage(
+                "%s more runs of workflow %r failed with %s; see: %s list --status failed --workflow %s",
+                (workflow, error_description, self.command, system.quote(workflow)),
+            ),
+            error=cause.error if needs_traceback else None,
         )
 
     def unfinished_cleanup(self, run_id: str, workflow: str, problem: str) -> None:
         """Log that a run ended `cancelled` without all of its cleanup."""
         reason = _one_line(without_run_suffix(problem, run_id))
         self._log_or_count(
-            ("cleanup", workflow),
-            logging.ERROR,
-            {"run_id": run_id, "workflow": workflow},
-            (
+            group_key=("cleanup", workflow),
+            level=logging.ERROR,
+            attributes={"run_id": run_id, "workflow": workflow},
+            line=_LogMessage(
                 "run %s of workflow %r was cancelled, but %s; see: %s logs %s",
-                run_id,
-                workflow,
-                reason,
-                self.command,
-                run_id,
+                (run_id, workflow, reason, self.command, run_id),
             ),
-            (
+            summary=_LogMessage(
                 "%s more cleanups of workflow %r did not finish; see: %s list --status cancelled --workflow %s",
-                *(workflow, self.command, system.quote(workflow)),
+                (workflow, self.command, system.quote(workflow)),
             ),
         )
 
@@ -190,7 +214,9 @@ class Alerts:
             _alert(
                 logging.INFO if error["type"] == "RetryLater" else logging.WARNING,
                 {"run_id": run_id, "workflow": workflow, "step": step, "error_type": error["type"]},
-                ("run %s of workflow %r: %s failed: %s; next try at %s", run_id, workflow, subject, reason, next_at),
+                _LogMessage(
+                    "run %s of workflow %r: %s failed: %s; next try at %s", (run_id, workflow, subject, reason, next_at)
+                ),
             )
 
     def needs_attention(self, run_id: str, request_id: str, prompt: str, workflow: str | None = None) -> None:
@@ -199,22 +225,16 @@ class Alerts:
             return
         self._logged_once[request_id] = None
         _evict_oldest(self._logged_once)
+        advice = _one_line(prompt, _MAX_ADVICE_CHARACTERS)
         self._log_or_count(
-            ("attention",),
-            logging.WARNING,
-            {"run_id": run_id, "workflow": workflow},
-            (
+            group_key=("attention",),
+            level=logging.WARNING,
+            attributes={"run_id": run_id, "workflow": workflow},
+            line=_LogMessage(
                 "run %s awaits attention: %s See: %s show %s; answer with: %s respond %s ANSWER",
-                *(
-                    run_id,
-                    _one_line(prompt, _MAX_ADVICE_CHARACTERS),
-                    self.command,
-                    request_id,
-                    self.command,
-                    request_id,
-                ),
+                (run_id, advice, self.command, request_id, self.command, request_id),
             ),
-            ("%s more runs await attention; see: %s inbox", self.command),
+            summary=_LogMessage("%s more runs await attention; see: %s inbox", (self.command,)),
         )
 
     def weak_request(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
@@ -226,24 +246,26 @@ class Alerts:
         _alert(
             logging.WARNING,
             {"run_id": run_id, "workflow": workflow},
-            (
+            _LogMessage(
                 "request %s of workflow %r: %s; for all such requests, see: %s doctor",
-                *(request_id, workflow, escape_invisible(problem), self.command),
+                (request_id, workflow, escape_invisible(problem), self.command),
             ),
         )
 
     def near_limit(self, run_id: str, workflow: str, events: int, limit: int) -> None:
         """Log that a run is close to its limit of events."""
         self._log_or_count(
-            ("near limit", workflow),
-            logging.WARNING,
-            {"run_id": run_id, "workflow": workflow},
-            (
+            group_key=("near limit", workflow),
+            level=logging.WARNING,
+            attributes={"run_id": run_id, "workflow": workflow},
+            line=_LogMessage(
                 "run %s of workflow %r has %s events and stops at %s; "
                 "move part of its work to child runs, or call ctx.continue_with(...)",
-                *(run_id, workflow, f"{events:,}", f"{limit:,}"),
+                (run_id, workflow, f"{events:,}", f"{limit:,}"),
             ),
-            ("%s more runs of workflow %r are near the limit of %s events", workflow, f"{limit:,}"),
+            summary=_LogMessage(
+                "%s more runs of workflow %r are near the limit of %s events", (workflow, f"{limit:,}")
+            ),
         )
 
     def unknown_workflow(self, workflow: str, count: int, oldest: str, queue: str | None = None) -> None:
@@ -305,9 +327,9 @@ class Alerts:
         series.timer = asyncio.get_running_loop().call_later(series.interval_s, self._on_timer, group_key)
 
     def _log_summary(self, series: _Series) -> None:
-        template, *args = series.summary
+        template, args = series.summary
         attributes = {**series.attributes, "repeats": series.suppressed}
-        _alert(series.level, attributes, (template, f"{series.suppressed:,}", *args))
+        _alert(series.level, attributes, _LogMessage(template, (f"{series.suppressed:,}", *args)))
         series.suppressed = 0
 
     def close(self) -> None:
@@ -322,7 +344,7 @@ class Alerts:
 
 
 def _alert(level: int, attributes: dict[str, Any], line: _LogMessage, error: BaseException | None = None) -> None:
-    log_redacted(level, line[0], line[1:], {**attributes, "is_alert": True}, error)
+    log_redacted(level, line.template, line.args, {**attributes, "is_alert": True}, error)
 
 
 def log_redacted(

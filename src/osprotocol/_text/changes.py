@@ -25,6 +25,7 @@ from osprotocol._values.schemas.reader import DECIMAL, OTHER_NAMES, branches_at
 from osprotocol.protocol.request import Request
 
 _ABSENT: Final = object()
+"""Stands for a part that one of two compared values lacks. None would mean JSON's null."""
 _MAX_VALUE_CHARACTERS: Final = 60
 _CONTEXT_CHARACTERS: Final = 15
 """How many characters before the first difference are kept when texts are truncated."""
@@ -47,23 +48,21 @@ class FieldChange(NamedTuple):
 
 def changes_of(request: Request) -> list[FieldChange]:
     """Return how a request's payload differs from the original that the run submitted; empty if it was not edited."""
-    return (
-        []
-        if request.original is None
-        else changes_between(request.original, request.payload, request._redaction_schema)
-    )
+    if request.original is None:
+        return []
+    return changes_between(request.original, request.payload, request._redaction_schema)
 
 
 def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -> list[FieldChange]:
     """Return the fields in which two JSON values differ, amounts first. A changed secret is named, not shown."""
     redacted_before, redacted_after = (redact(value, fully=True, schema=schema) for value in (before, after))
     changes = []
-    for old_path, new_path in _differences(before, after, (), ()):
-        texts = _truncate(_text_at(redacted_before, old_path, schema), _text_at(redacted_after, new_path, schema))
+    for old_path, new_path in _differences(before, after, old_path=(), new_path=()):
+        old_text = _text_at(redacted_before, old_path, schema)
+        new_text = _text_at(redacted_after, new_path, schema)
         path = new_path or old_path or ()
-        changes.append(
-            FieldChange(_label_of(path), *texts, adds_null=old_path is None and _is_null_at(redacted_after, path))
-        )
+        adds_null = old_path is None and _is_null_at(redacted_after, path)
+        changes.append(FieldChange(_label_of(path), *_truncate(old_text, new_text), adds_null=adds_null))
     return sorted(changes, key=lambda change: not is_amount(change.field))
 
 
@@ -80,16 +79,18 @@ def conversions_between(approved: Any, loaded: Any, schema: Mapping[str, Any]) -
     """
 
     def is_expected(change: FieldChange) -> bool:
+        # If both texts are numbers, or both are times, only their values count.
         for parse in (Decimal, datetime.fromisoformat):
             with suppress(ArithmeticError, ValueError):
                 return parse(change.old) == parse(change.new)
+        # `PENDING` is the text that approvers see in place of a computed field.
         return change.old == PENDING or change.adds_null
 
-    changes = changes_between(_normalized(approved, schema, ()), _normalized(loaded, schema, ()), schema)
+    changes = changes_between(_normalized(approved, schema), _normalized(loaded, schema), schema)
     return [change for change in changes if not is_expected(change)]
 
 
-def _normalized(value: Any, schema: Mapping[str, Any], path: Path) -> Any:
+def _normalized(value: Any, schema: Mapping[str, Any], path: Path = ()) -> Any:
     """Return a value with its sets sorted and each field under its name in the schema."""
     if not isinstance(value, dict | list):
         return value
@@ -111,18 +112,18 @@ def summary(changes: Sequence[FieldChange], limit: int = 3) -> str:
 def _differences(before: Any, after: Any, old_path: Path, new_path: Path) -> Iterator[tuple[Path | None, Path | None]]:
     """Yield the path of each difference in the old and in the new value; None on the side that lacks the part."""
     if before is _ABSENT or after is _ABSENT:
-        yield None if before is _ABSENT else old_path, None if after is _ABSENT else new_path
+        yield (None if before is _ABSENT else old_path), (None if after is _ABSENT else new_path)
+    # An object that stands for an attached file is compared as a whole.
     elif isinstance(before, dict) and isinstance(after, dict) and not (attachment_of(before) or attachment_of(after)):
         for key in dict.fromkeys((*before, *after)):
             yield from _differences(
                 before.get(key, _ABSENT), after.get(key, _ABSENT), (*old_path, key), (*new_path, key)
             )
     elif isinstance(before, list) and isinstance(after, list):
+        # Items are paired even if they have moved, which is why the two sides have separate paths.
         for old_index, new_index in paired_items(before, after):
-            old_item, new_item = (
-                _ABSENT if old_index is None else before[old_index],
-                _ABSENT if new_index is None else after[new_index],
-            )
+            old_item = _ABSENT if old_index is None else before[old_index]
+            new_item = _ABSENT if new_index is None else after[new_index]
             # If an index is None, that side's path is not used, so 0 is only a filler.
             yield from _differences(old_item, new_item, (*old_path, old_index or 0), (*new_path, new_index or 0))
     elif canonical(before) != canonical(after):
@@ -159,17 +160,19 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
             return MASK  # it is inside a secret
         parent, value = value, value[part]  # type: ignore[index]
     name = str(path[-1]) if path else ""
-    if isinstance(parent, dict) and (money := amounts_in(parent, None).get(name)):
+    if isinstance(parent, dict) and (money := amounts_in(parent, mark=None).get(name)):
         return money
     value = with_documents_described(value)
-    if value is None or isinstance(value, bool):
-        return "(none)" if value is None else "Yes" if value else "No"
-    if number := number_text(name, value, None):
+    if value is None:
+        return "(none)"
+    if isinstance(value, bool):
+        return "Yes" if value else "No"
+    if number := number_text(name, value, mark=None):
         return number
     if isinstance(value, str) and any(DECIMAL in branch for branch in branches_at(schema or {}, path)):
         value = unambiguous(value)
     # An empty string, or one with unusual whitespace, is shown as JSON so that the difference is visible.
-    is_plain = isinstance(value, str) and value == " ".join(value.split()) != ""
+    is_plain = isinstance(value, str) and value != "" and value == " ".join(value.split())
     return value if is_plain else encode(value)
 
 
@@ -177,8 +180,17 @@ def _truncate(old: str, new: str) -> tuple[str, str]:
     """Truncate two texts so that their first difference stays visible."""
     start = 0
     if max(len(old), len(new)) > _MAX_VALUE_CHARACTERS:
-        differing_indexes = (index for index, pair in enumerate(zip(old, new, strict=False)) if pair[0] != pair[1])
-        start = max(0, next(differing_indexes, min(len(old), len(new))) - _CONTEXT_CHARACTERS)
+        start = max(0, _common_prefix_length(old, new) - _CONTEXT_CHARACTERS)
     end = start + _MAX_VALUE_CHARACTERS
-    old, new = (f"{'…' if start else ''}{text[start:end]}{'…' if text[end:] else ''}" for text in (old, new))
-    return old, new
+
+    def excerpt(text: str) -> str:
+        prefix = "…" if start > 0 else ""
+        suffix = "…" if len(text) > end else ""
+        return prefix + text[start:end] + suffix
+
+    return excerpt(old), excerpt(new)
+
+
+def _common_prefix_length(old: str, new: str) -> int:
+    shorter_length = min(len(old), len(new))
+    return next((index for index in range(shorter_length) if old[index] != new[index]), shorter_length)

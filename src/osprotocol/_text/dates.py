@@ -22,24 +22,38 @@ _MONTHS: Final = (
     "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
     "december",
 )  # fmt: skip
-_YEAR_FIRST: Final = re.compile(r"(\d{4})([-./]) ?(\d\d?)\2 ?(\d\d?)\.?")
-"""``2030-12-31`` or ``2030. 12. 31.``. The groups are the year, separator, month and day."""
-_YEAR_LAST: Final = re.compile(r"(\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4})")
-"""``31.12.2030`` or ``12/31/2030``. The groups are a number, the separator, a number and the year."""
-_NAMED_MONTH: Final = re.compile(r"(?:(\d\d?)\.?[ -]([a-z]{3,9})\.?|([a-z]{3,9})\.? (\d\d?)),?[ -](\d{4})")
-"""``31 dec 2030`` (groups 1 and 2) or ``december 31, 2030`` (groups 3 and 4). Group 5 is the year."""
+_YEAR_FIRST: Final = re.compile(
+    r"(?P<year>\d{4})(?P<separator>[-./]) ?(?P<month>\d\d?)(?P=separator) ?(?P<day>\d\d?)\.?"
+)
+"""``2030-12-31`` or ``2030. 12. 31.``."""
+_YEAR_LAST: Final = re.compile(
+    r"(?P<first>\d\d?)(?P<separator>[-./]) ?(?P<second>\d\d?)(?P=separator) ?(?P<year>\d{4})"
+)
+"""``31.12.2030`` or ``12/31/2030``."""
+_DAY_THEN_MONTH_NAME: Final = re.compile(r"(?P<day>\d\d?)\.?[ -](?P<month>[a-z]{3,9})\.?,?[ -](?P<year>\d{4})")
+"""``31 dec 2030``."""
+_MONTH_NAME_THEN_DAY: Final = re.compile(r"(?P<month>[a-z]{3,9})\.? (?P<day>\d\d?),?[ -](?P<year>\d{4})")
+"""``december 31, 2030``."""
 _ZONE: Final = r"z|utc|gmt|(?:utc|gmt)? ?[+\u2212-]\d\d?(?::?\d\d)?"
-_OFFSET: Final = re.compile(r"(?:utc|gmt)? ?([+\u2212-])([01]?\d|2[0-3])(?::?([0-5]\d))?")
-"""``+02:00`` or ``utc-5``. The groups are the sign, hours and minutes."""
-_CLOCK: Final = r"(\d\d?)(?:[:.h](\d\d)(?:[:.](\d\d)(?:[.,](\d{1,9}))?)?|h|(?= ?[ap]))(?: ?([ap])\.?m\.?)?"
-"""``18:30``, ``18h`` or ``6 pm``. The groups are the hour, minute, second, fraction, and "a" or "p"."""
-_TIME: Final = re.compile(rf"{_CLOCK} ?({_ZONE})?")
-"""`_CLOCK`, with an optional zone as group 6."""
+"""``utc``, or anything that looks like an offset. `_OFFSET` checks its range. U+2212 is the minus sign."""
+_OFFSET: Final = re.compile(r"(?:utc|gmt)? ?(?P<sign>[+\u2212-])(?P<hours>[01]?\d|2[0-3])(?::?(?P<minutes>[0-5]\d))?")
+"""``+02:00`` or ``utc-5``."""
+_CLOCK: Final = (
+    r"(?P<hour>\d\d?)"
+    r"(?:"
+    r"[:.h](?P<minute>\d\d)(?:[:.](?P<second>\d\d)(?:[.,](?P<fraction>\d{1,9}))?)?"  # 18:30 or 18:30:15.5
+    r"|h"  # 18h
+    r"|(?= ?[ap])"  # only the hour, as in 6 pm
+    r")"
+    r"(?: ?(?P<am_or_pm>[ap])\.?m\.?)?"
+)
+_TIME: Final = re.compile(rf"{_CLOCK} ?(?P<zone>{_ZONE})?")
 _DATE_AND_TIME: Final = re.compile(
     r"(?P<day>.{6,20}?[\d.])(?:t|,? (?:at )?)"
     rf"(?P<clock>{_CLOCK}) ?(?P<zone>{_ZONE}|[a-z_]+/[\w/+-]+)?",
     re.IGNORECASE,
 )
+"""``2030-12-31T18:00Z`` or ``31 dec 2030 at 6 pm Europe/Berlin``. `parse_date` checks the group ``day``."""
 
 
 def compact_date(text: str) -> str | None:
@@ -70,19 +84,8 @@ def parse_date(text: str, decimal_mark: DecimalMark) -> str:
         ValueError: it is not a date.
     """
     text = compact_date(text) or plain_digits(text).lower()
-    # Each possible reading, as (year, month, day). The text is ambiguous if more than one is a real date.
-    candidates: list[tuple[int, int, int]] = []
-    if match := _YEAR_FIRST.fullmatch(text):
-        candidates = [(int(match[1]), int(match[3]), int(match[4]))]
-    elif match := _YEAR_LAST.fullmatch(text):
-        first, second, year = int(match[1]), int(match[3]), int(match[4])
-        is_day_first = match[2] == "." and decimal_mark == ","
-        candidates = [(year, second, first)] if is_day_first else [(year, second, first), (year, first, second)]
-    elif match := _NAMED_MONTH.fullmatch(text):
-        months = (number for number, name in enumerate(_MONTHS, 1) if name.startswith(match[2] or match[3]))
-        candidates = [(int(match[5]), month, int(match[1] or match[4])) for month in months]
     valid_dates: list[date] = []
-    for candidate in dict.fromkeys(candidates):
+    for candidate in dict.fromkeys(_possible_dates(text, decimal_mark)):  # 3/3/2030 has the same reading twice
         with suppress(ValueError):
             valid_dates.append(date(*candidate))
     if len(valid_dates) > 1:
@@ -91,6 +94,23 @@ def parse_date(text: str, decimal_mark: DecimalMark) -> str:
     if not valid_dates:
         raise ValueError("must be a date, for example 2030-12-31")
     return valid_dates[0].isoformat()
+
+
+def _possible_dates(text: str, decimal_mark: DecimalMark) -> list[tuple[int, int, int]]:
+    """Return each possible reading of a lowercase text as (year, month, day), whether or not that date exists."""
+    if match := _YEAR_FIRST.fullmatch(text):
+        return [(int(match["year"]), int(match["month"]), int(match["day"]))]
+    if match := _YEAR_LAST.fullmatch(text):
+        first, second, year = map(int, match.group("first", "second", "year"))
+        day_first = (year, second, first)
+        month_first = (year, first, second)
+        if match["separator"] == "." and decimal_mark == ",":
+            return [day_first]
+        return [day_first, month_first]
+    if match := _DAY_THEN_MONTH_NAME.fullmatch(text) or _MONTH_NAME_THEN_DAY.fullmatch(text):
+        months = [number for number, name in enumerate(_MONTHS, start=1) if name.startswith(match["month"])]
+        return [(int(match["year"]), month, int(match["day"])) for month in months]
+    return []
 
 
 def parse_time(text: str) -> str:
@@ -102,13 +122,19 @@ def parse_time(text: str) -> str:
     match = _TIME.fullmatch(plain_digits(text).lower())
     with suppress(ValueError):
         if match is not None:
-            hour, minute, second = (int(part or 0) for part in match.group(1, 2, 3))
-            if match[5]:
-                # An hour outside 1 to 12 becomes -1, so that `time` raises.
-                hour = hour % 12 + 12 * (match[5] == "p") if 1 <= hour <= 12 else -1
-            fraction = f".{match[4]}" if match[4] else ""
-            return f"{time(hour, minute, second)}{fraction}{_offset(match[6] or '')}"
+            hour, minute, second = (int(part or 0) for part in match.group("hour", "minute", "second"))
+            if match["am_or_pm"]:
+                hour = _hour_of_day(hour, is_pm=match["am_or_pm"] == "p")
+            fraction = f".{match['fraction']}" if match["fraction"] else ""
+            return f"{time(hour, minute, second)}{fraction}{_offset(match['zone'] or '')}"
     raise ValueError("must be a time, for example 18:30")
+
+
+def _hour_of_day(hour: int, *, is_pm: bool) -> int:
+    """Convert an hour of the 12-hour clock, on which 12 am is 0 and 12 pm is 12. Raise `ValueError` if it is none."""
+    if not 1 <= hour <= 12:
+        raise ValueError(hour)
+    return hour % 12 + (12 if is_pm else 0)
 
 
 def parse_datetime(text: str, decimal_mark: DecimalMark, zone: str = "") -> str:
@@ -128,23 +154,29 @@ def parse_datetime(text: str, decimal_mark: DecimalMark, zone: str = "") -> str:
         raise ValueError("must be a date and time, for example 2030-12-31 18:00")
     local = f"{parse_date(match['day'], decimal_mark)}T{parse_time(match['clock'])}"
     zone = match["zone"] or plain_digits(zone)
-    return local + (_offset_in(zone, datetime.fromisoformat(local)) if "/" in zone else _offset(zone))
+    if "/" in zone:  # a name such as Europe/Berlin
+        return local + _offset_in(zone, datetime.fromisoformat(local))
+    return local + _offset(zone)
 
 
 def _offset(zone: str) -> str:
     """Return a typed offset as ``Z`` or in the form ``+02:00``; "" for ""."""
-    if zone.lower() in ("", "z", "utc", "gmt"):
-        return zone and "Z"
+    if not zone:
+        return ""
+    if zone.lower() in ("z", "utc", "gmt"):
+        return "Z"
     match = _OFFSET.fullmatch(zone.lower())
     if match is None:
         raise ValueError("the time zone must be UTC, an offset such as +02:00, or a name such as Europe/Berlin")
-    return f"{'+' if match[1] == '+' else '-'}{match[2]:0>2}:{match[3] or '00'}"
+    sign = "+" if match["sign"] == "+" else "-"
+    return f"{sign}{match['hours']:0>2}:{match['minutes'] or '00'}"
 
 
 def _offset_in(zone_name: str, local: datetime) -> str:
     """Return the offset of a named zone at a local time. Raise if a clock change skips or repeats that time."""
     try:
         zone = zone_named(zone_name)
+        # If the clocks repeat this time, `fold` selects its first or its second occurrence.
         first, second = (local.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
         # A time that the clocks skip does not survive a round trip through UTC.
         exists = first.astimezone(UTC).astimezone(zone).replace(tzinfo=None) == local
@@ -152,6 +184,7 @@ def _offset_in(zone_name: str, local: datetime) -> str:
         raise ValueError(f"the time zone {zone_name[:60]} is not known; use a name such as Europe/Berlin") from None
     if not exists:
         raise ValueError(f"{local:%H:%M} does not exist on that day in {zone_name}, because the clocks change")
+    # Keep ``+HHMM``, without the seconds that some historical offsets have.
     offsets = [_offset(f"{moment:%z}"[:5]) for moment in (first, second)]
     if offsets[0] != offsets[1]:
         raise AmbiguousError(f"{local:%H:%M} occurs twice on that day in {zone_name}; use {' or '.join(offsets)}")

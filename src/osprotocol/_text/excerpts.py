@@ -40,6 +40,7 @@ def truncate_line(text: str, max_characters: int) -> str:
 
 def arguments_text(arguments: Mapping[str, Any]) -> str:
     """Return the arguments of a call in one short line, such as ``path=part27.csv, size=3``."""
+    # Each value takes at least one character, so no more than this many can fit.
     pairs = list(islice(leaves(dict(arguments)), MAX_EXCERPT_CHARACTERS))
     max_value_characters = MAX_VALUE_CHARACTERS if len(pairs) > 1 else 2 * MAX_VALUE_CHARACTERS
     parts: list[str] = []
@@ -63,7 +64,8 @@ def _shorten_value(text: str, max_characters: int) -> str:
     if len(text) <= max_characters or is_already_truncated or "\n" in text:
         return truncate_line(text, max_characters)
     head_length = max_characters // 6
-    return truncate_line(f"{text[:head_length]}…{text[head_length + 1 - max_characters :]}", max_characters)
+    tail_length = max_characters - head_length - 1  # the ellipsis takes one character
+    return truncate_line(f"{text[:head_length]}…{text[-tail_length:]}", max_characters)
 
 
 def item_text(indexes: Sequence[int], arguments: Mapping[str, Any]) -> str:

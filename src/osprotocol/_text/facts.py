@@ -46,6 +46,7 @@ _NUMBER: Final = re.compile(r"(-?)(0|[1-9][0-9]{0,29})(?:\.([0-9]+))?")
 """A number without an exponent. The groups are the sign, the whole part and the decimals."""
 _ANY_NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?")
 _THOUSANDS: Final = re.compile(r"(?<=[0-9])(?=(?:[0-9]{3})+\Z)")
+"""Matches where a whole number gets its thousands separators."""
 
 
 def humanized(name: str) -> str:
@@ -78,18 +79,18 @@ def amounts_in(value: Mapping[str, Any], mark: DecimalMark = ".") -> dict[str, s
     """
     words_by_key = {key: humanized(key).lower() for key in value}
     currency_keys = [key for key, name in words_by_key.items() if name in _CURRENCY_FIELDS]
-    if (
-        len(currency_keys) != 1
-        or not isinstance(code := value[currency_keys[0]], str)
-        or not _CURRENCY_CODE.fullmatch(code)
-    ):
+    if len(currency_keys) != 1:
+        return {}
+    [currency_key] = currency_keys
+    code = value[currency_key]
+    if not isinstance(code, str) or not _CURRENCY_CODE.fullmatch(code):
         return {}
     amounts = {
         key: f"{for_reader(mark, text)} {code}"
         for key in value
         if is_amount(key) and (text := _format_amount(value[key]))
     }
-    return {**amounts, currency_keys[0]: ""} if amounts else {}
+    return {**amounts, currency_key: ""} if amounts else {}
 
 
 def _format_amount(value: Any) -> str:
@@ -100,7 +101,8 @@ def _format_amount(value: Any) -> str:
     if match is None:
         return ""
     sign, whole, decimals = match.groups()
-    return f"{sign}{_THOUSANDS.sub(',', whole)}{'' if decimals is None else f'.{decimals:0<2}'}"
+    fraction = "" if decimals is None else "." + decimals.ljust(2, "0")
+    return sign + _THOUSANDS.sub(",", whole) + fraction
 
 
 def totals_of(values: Sequence[Any], mark: DecimalMark) -> list[tuple[str, int]]:
@@ -113,7 +115,8 @@ def totals_of(values: Sequence[Any], mark: DecimalMark) -> list[tuple[str, int]]
         fields = {humanized(key).lower(): part for key, part in value.items()} if isinstance(value, dict) else {}
         currency = " ".join(_fact_text(fields[name], name, mark) for name in _CURRENCY_FIELDS if name in fields)
         amount = fields.get("amount")
-        if _ANY_NUMBER.fullmatch(text := amount if isinstance(amount, str) else encode(amount)):
+        text = amount if isinstance(amount, str) else encode(amount)
+        if _ANY_NUMBER.fullmatch(text):
             amounts_by_currency.setdefault(currency, []).append(Decimal(text))
     with localcontext(prec=MAX_PREC):
         total_by_currency = {

@@ -34,10 +34,10 @@ _SIGNS: Final = str.maketrans(
 )
 """Maps Unicode variants of signs and marks to ASCII, and apostrophes that group digits to spaces."""
 _ARABIC_MARK: Final = "\u066b"
-_PARTS: Final = re.compile(r"(?:([+-]) ?)?([0-9., \u066b]+)([eE][+-]?[0-9]{1,3})?")
-"""The groups are the sign, the body and the exponent; see `_NumberParts`."""
-_AMBIGUOUS: Final = re.compile(r"([+-]?[1-9][0-9]{0,2})([.,])([0-9]{3})")
-"""The groups are the part before the point or comma, that character, and the three digits after it."""
+_PARTS: Final = re.compile(r"(?:(?P<sign>[+-]) ?)?(?P<body>[0-9., \u066b]+)(?P<exponent>[eE][+-]?[0-9]{1,3})?")
+"""Splits a number into `_NumberParts`."""
+_AMBIGUOUS: Final = re.compile(r"(?P<before>[+-]?[1-9][0-9]{0,2})(?P<separator>[.,])(?P<after>[0-9]{3})")
+"""The ambiguous form, such as ``1.250``."""
 _GROUPED: Final = re.compile(r"[0-9]*|[1-9][0-9]{0,2}(?:_[0-9]{3})+|[1-9][0-9]?(?:_[0-9]{2})+_[0-9]{3}")
 """A valid integer part, with "_" for each separator: ungrouped, in thousands, or in Indian lakhs and crores."""
 _DECIMALS: Final = re.compile(r"[0-9]*|(?:[0-9]{3} )+[0-9]{1,3}")
@@ -59,7 +59,7 @@ class _NumberParts(NamedTuple):
     def ambiguous_mark(self) -> str | None:
         """The point or comma that may be either a decimal mark or grouping."""
         match = _AMBIGUOUS.fullmatch(self.body)
-        return match[2] if match and not self.exponent else None
+        return match["separator"] if match and not self.exponent else None
 
 
 def decimal_mark(language: str) -> DecimalMark:
@@ -68,7 +68,10 @@ def decimal_mark(language: str) -> DecimalMark:
     For example, ``de-DE`` has a comma and ``en_US.UTF-8`` a point. Return None if the mark is uncertain, as for
     ``de-CH``.
     """
-    name, *subtags = re.split("[-_]", re.split("[,;.@]", language.strip().lower())[0])
+    # Cut off further languages, a weight, an encoding or a modifier.
+    first_tag = re.split("[,;.@]", language.strip().lower())[0]
+    name, *subtags = re.split("[-_]", first_tag)
+    # A region has two letters or three digits. A script, such as ``hans``, has four letters.
     region = next((tag for tag in subtags if len(tag) in (2, 3)), "")
     if _COMMA_LANGUAGES.fullmatch(name):
         return None if _MIXED_REGIONS.fullmatch(region) else ","
@@ -109,7 +112,7 @@ def _split(text: str) -> _NumberParts | None:
     parts = _PARTS.fullmatch(plain_digits(text.translate(_SIGNS)))
     if parts is None:
         return None
-    return _NumberParts(sign="-" if parts[1] == "-" else "", body=parts[2], exponent=parts[3] or "")
+    return _NumberParts(sign="-" if parts["sign"] == "-" else "", body=parts["body"], exponent=parts["exponent"] or "")
 
 
 def _parse_integer(typed: _NumberParts, mark: DecimalMark) -> str | None:
@@ -154,7 +157,8 @@ def _digits_in(body: str) -> tuple[str, str] | None:
     is_grouped_well = _GROUPED.fullmatch(re.sub("[., ]", "_", integer)) and _DECIMALS.fullmatch(decimals)
     if len(separators) > 1 or not is_grouped_well:
         return None
-    return re.sub("[^0-9]", "", integer).lstrip("0") or "0", decimals.replace(" ", "")
+    integer_digits = re.sub("[^0-9]", "", integer).lstrip("0") or "0"
+    return integer_digits, decimals.replace(" ", "")
 
 
 def _decimal_mark_in(body: str) -> str | None:
@@ -168,8 +172,9 @@ def unambiguous(number: str) -> str:
     ambiguous = _AMBIGUOUS.fullmatch(number)
     if ambiguous is None:
         return number
-    if ambiguous[2] == ",":
-        return ambiguous[1] + ambiguous[3]
+    if ambiguous["separator"] == ",":
+        return ambiguous["before"] + ambiguous["after"]
+    # Two or four decimals cannot be taken for a group of thousands.
     return number[:-1] if number.endswith("0") else f"{number}0"
 
 

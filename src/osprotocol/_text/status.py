@@ -17,9 +17,7 @@ from typing import Final, assert_never
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.eligibility import identity, name_key
-from osprotocol._lifecycle.notices import (
-    parse_notice,
-)
+from osprotocol._lifecycle.notices import parse_notice
 from osprotocol._lifecycle.snapshot import ROLLBACK_PROGRESS
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.excerpts import items_in, with_items
@@ -60,7 +58,9 @@ def status_words(run: RunSnapshot) -> str:
     names = sorted({name for wait in run.waiting_on if wait.kind in ("approval", "input") for name in wait.who})
     if not names:
         return run.status.value
-    return f"waiting for {names[0] if len(names) == 1 else count(len(names), 'person', 'people')}"
+    if len(names) == 1:
+        return f"waiting for {names[0]}"
+    return f"waiting for {count(len(names), 'person', 'people')}"
 
 
 def state_text(run: RunSnapshot) -> str:
@@ -221,9 +221,10 @@ def missing_answers(request: Request) -> str:
     if request.kind == "approval":
         approvals = approvals_of(request)
         needed = max(1, request.required_approvals - approvals)
-        missing = (
-            count(needed, "more approval") if approvals else "an approval" if needed == 1 else f"{needed} approvals"
-        )
+        if approvals:
+            missing = count(needed, "more approval")
+        else:
+            missing = "an approval" if needed == 1 else f"{needed} approvals"
     names = outstanding_approvers(request)
     return f"{missing} from {listed(names)}" if names else missing
 
@@ -232,7 +233,8 @@ def missing_voters(request: Request) -> str:
     """Return who has yet to approve: ``ann, bob``, ``1 of ann, bob`` or ``2 more people``."""
     needed = request.required_approvals - approvals_of(request)
     if not request.approvers:
-        return f"{needed}{' more' if request.responses else ''} {'person' if needed == 1 else 'people'}"
+        noun = "person" if needed == 1 else "people"
+        return f"{needed} more {noun}" if request.responses else f"{needed} {noun}"
     candidates = outstanding_approvers(request)
     names = ", ".join(candidates)
     return names if len(candidates) <= needed else f"{needed} of {names}"
@@ -243,7 +245,9 @@ def message_without_problem(request: Request | RequestState) -> str | None:
 
     Only a request with a revision above 1 has been asked again. `_lifecycle/notices.py` defines the parts.
     """
-    return request.message if request.revision == 1 else parse_notice(request.message)._replace(problem=None).text
+    if request.revision == 1:
+        return request.message
+    return parse_notice(request.message)._replace(problem=None).text
 
 
 def note_of(request: Request | RequestState) -> str:
@@ -276,7 +280,9 @@ def receipt(request: Request, me: str = "") -> str:
         return "This was withdrawn, because the run ended or no longer needs an answer"
     my_votes = [response.approved for response in request.responses if identity(response.by) == identity(me)]
     if request.status == "open":
-        return f"You {'approved' if my_votes[-1] else 'rejected'} this" if my_votes else ""
+        if not my_votes:
+            return ""
+        return "You approved this" if my_votes[-1] else "You rejected this"
     # For an answered input this is None, which is also the `approved` of its responses.
     deciding_vote = {"approved": True, "rejected": False}.get(request.status)
     names = [
@@ -284,12 +290,13 @@ def receipt(request: Request, me: str = "") -> str:
         for response in request.responses
         if response.approved is deciding_vote and identity(response.by) != identity(me)
     ]
-    names = ["You", *names] if deciding_vote in my_votes else names
+    if deciding_vote in my_votes:
+        names.insert(0, "You")
     return f"{listed(names, limit=8)} {request.status} this" if names else f"This was {request.status}"
 
 
 def describe_pause(kind: str, name: str) -> str:
-    """Return why a run of a paused queue or workflow does not continue."""
+    """Return why a run of a paused queue or workflow does not continue. `is_pause` must match this text."""
     return f"{kind} {name!r} is paused; resume it with 'osp {kind} resume {name}'"
 
 

@@ -70,6 +70,7 @@ class Title:
             (literal, None if field is None else _resolve_field(option, field, parameters, types))
             for literal, field in _parse(option, text)
         ]
+        """Each literal text of the template, with the field that follows it; None if none does."""
         self.names = {field.path[0] for _, field in self._pieces if field is not None}
         self.defaults = {
             parameter.name: parameter.default
@@ -114,7 +115,8 @@ def _resolve_field(option: str, text: str, parameters: Sequence[Parameter], type
     Raises:
         InvalidOptionError: the field names nothing, or names an object or a list.
     """
-    argument_name, *rest = path = tuple(key or name for key, name in _PARTS.findall(text))
+    path = tuple(key or name for key, name in _PARTS.findall(text))
+    argument_name, *rest = path
     parameter_names = [
         parameter.name
         for parameter in parameters

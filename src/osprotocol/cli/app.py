@@ -43,7 +43,8 @@ def load(name: str | None = None) -> Typer:
     If `name` is None or not a known command, all commands are imported, as the help needs them.
     """
     order = list(_MODULES_BY_COMMAND)
-    for command_name in [name] if name in _MODULES_BY_COMMAND else order:
+    needed_commands = [name] if name in _MODULES_BY_COMMAND else order
+    for command_name in needed_commands:
         for module in _MODULES_BY_COMMAND[command_name]:
             import_module(f"osprotocol.cli.commands.{module}")
     # Commands register in the order of their imports, which varies. Restore the order of the help.
@@ -172,6 +173,11 @@ def _fill_closed_streams() -> None:
             os.open(os.devnull, os.O_RDWR)  # This takes the lowest free descriptor, which is `descriptor`.
 
 
+def _value_in(argument: str) -> str:
+    """Return the VALUE of ``--option=VALUE``. An argument that is not an option is its own value."""
+    return argument.partition("=")[2] if argument.startswith("--") else argument
+
+
 def _truncate_at_passwords(message: str, arguments: list[str]) -> str:
     """Cut off a Typer error message where it begins to quote an argument that may contain a password.
 
@@ -180,7 +186,7 @@ def _truncate_at_passwords(message: str, arguments: list[str]) -> str:
     occurs earlier in the message, the message only gets shorter than necessary.
     """
     for argument in filter(may_have_password, arguments):
-        first_word = re.search(r"\w+", argument.partition("=")[2] if argument.startswith("--") else argument)
+        first_word = re.search(r"\w+", _value_in(argument))
         if first_word is not None and (occurrence := re.search(rf"\b{first_word[0]}\b", message)):
             message = message[: occurrence.start()].rstrip("('\" ") + f" {_REDACTED_URL}"
     return message
@@ -192,7 +198,7 @@ def _redact_passwords(message: str, arguments: list[str]) -> str:
     An error can quote such a URL if the user passed it where something else, such as a file name, was expected.
     """
     for argument in arguments:
-        url = argument.partition("=")[2] if argument.startswith("--") else argument
+        url = _value_in(argument)
         if ":/" in url and may_have_password(url):
             # The message may have the URL escaped by `repr`, or normalized by `Path`, which turns "//" into "/".
             for spelling in (repr(url)[1:-1], url, repr(str(Path(url)))[1:-1], str(Path(url))):

@@ -45,9 +45,11 @@ def read_address(text: str) -> tuple[str, int]:
     """
     host, colon, port = text.strip().rpartition(":")
     is_port = port.isascii() and port.isdigit() and len(port) <= len(str(_MAX_PORT)) and int(port) <= _MAX_PORT
-    if not is_port or "/" in host or (":" in host and not host.startswith("[")):
+    is_ipv6_without_brackets = ":" in host and not host.startswith("[")
+    if not is_port or "/" in host or is_ipv6_without_brackets:
         raise CommandError(f"--health: {text!r} is not HOST:PORT; use 127.0.0.1:8322, 0.0.0.0:8322 or [::]:8322")
-    return host.strip("[]") or ("0.0.0.0" if colon else "127.0.0.1"), int(port)
+    default_host = "0.0.0.0" if colon else "127.0.0.1"
+    return host.strip("[]") or default_host, int(port)
 
 
 class HealthServer:
@@ -85,7 +87,9 @@ class HealthServer:
             reason = getattr(error, "strerror", None) or error
             message = f"--health: cannot listen on {host}:{port} ({reason}); choose another address"
             raise CommandError(message, "cannot-listen", ExitCode.ENGINE) from None
-        self.url = f"http://{f'[{host}]' if ':' in host else host}:{self._server.server_address[1]}"
+        url_host = f"[{host}]" if ":" in host else host
+        bound_port = self._server.server_address[1]
+        self.url = f"http://{url_host}:{bound_port}"
 
     def __enter__(self) -> Self:
         # The argument is how often, in seconds, `serve_forever` checks for a shutdown.

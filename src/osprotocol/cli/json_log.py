@@ -41,7 +41,8 @@ ones."""
 
 def format_record(record: logging.LogRecord) -> str:
     """Return a record as one line of JSON, with secrets redacted. The record's ``extra`` values become fields."""
-    message, attributes = _message_of(record), dict(vars(record))
+    message = _message_of(record)
+    attributes = dict(vars(record))
     # structlog passes a dict as the message, with the text under "event".
     if type(record.msg) is dict and not record.args and "event" in record.msg:
         attributes |= {
@@ -57,18 +58,25 @@ def format_record(record: logging.LogRecord) -> str:
     for name, value in attributes.items():
         if name not in _IGNORED_ATTRIBUTES and value is not None and not str(name).startswith("_"):
             fields[f"extra_{name}" if name in _RESERVED_FIELDS else name] = value
-    tracer = current_tracer() if "run_id" in fields and not hasattr(record, "is_alert") else None
-    if tracer is not None and (context := tracer.current_context()) is not None:
-        # The context is a W3C traceparent: version-trace-span-flags.
-        _, trace_id, span_id, *_ = context.split("-")
-        fields |= {} if "trace_id" in fields else {"trace_id": trace_id, "span_id": span_id}
+    if "run_id" in fields and not hasattr(record, "is_alert"):
+        _add_trace_ids(fields)
     stack = record.exc_text
     if isinstance(record.exc_info, tuple) and record.exc_info[0] is not None:
         fields["error_class"] = record.exc_info[0].__name__
         stack = stack or logging.Formatter().formatException(record.exc_info)
     if stack or record.stack_info:
         fields["stack"] = "\n".join(text for text in (stack, record.stack_info) if text)
-    return output.to_json(_to_redacted_json(fields, ()))
+    return output.to_json(_to_redacted_json(fields, ancestor_ids=()))
+
+
+def _add_trace_ids(fields: dict[str, Any]) -> None:
+    """Add the ids of the current trace and span, unless tracing is off or the record has its own ``trace_id``."""
+    tracer = current_tracer()
+    context = None if tracer is None else tracer.current_context()
+    if context is not None and "trace_id" not in fields:
+        # The context is a W3C traceparent: version-trace-span-flags.
+        _, trace_id, span_id, *_ = context.split("-")
+        fields.update(trace_id=trace_id, span_id=span_id)
 
 
 def _message_of(record: logging.LogRecord) -> str:
@@ -90,26 +98,22 @@ def _to_redacted_json(value: object, ancestor_ids: tuple[int, ...]) -> Any:
     if id(value) in ancestor_ids:
         return "<recursion>"
     path_ids = *ancestor_ids, id(value)
+    may_descend = len(ancestor_ids) < _MAX_DEPTH
     with suppress(Exception):  # A user's class may raise, or another thread may change the value.
-        if len(ancestor_ids) < _MAX_DEPTH and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
-            return {
-                redact_text(format_safely(str, name)): MASK
-                if is_secret_field(name, member)
-                else _to_redacted_json(member, path_ids)
-                for name, member in value.items()
-            }
-        if (
-            len(ancestor_ids) < _MAX_DEPTH
-            and isinstance(value, list | tuple | set | frozenset)
-            and len(value) <= _MAX_ITEMS
-        ):
+        if may_descend and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
+            redacted = {}
+            for name, member in value.items():
+                key = redact_text(format_safely(str, name))
+                redacted[key] = MASK if is_secret_field(name, member) else _to_redacted_json(member, path_ids)
+            return redacted
+        if may_descend and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
             return [_to_redacted_json(member, path_ids) for member in value]
     return redact_text(format_safely(str, value), fully=True)
 
 
 def _line_of(text: str, level: int, logger: str = "osprotocol") -> str:
     """Return plain text as a line of the JSON log."""
-    return format_record(logging.LogRecord(logger, level, "", 0, text, None, None))
+    return format_record(logging.LogRecord(logger, level, pathname="", lineno=0, msg=text, args=None, exc_info=None))
 
 
 class _JsonStream(io.TextIOBase):
@@ -125,6 +129,7 @@ class _JsonStream(io.TextIOBase):
         """Write a line that is already JSON to `stream`, by default the original standard error."""
         stream = stream or self.stream
         if not line.isascii() and output.has_legacy_encoding(stream):
+            # Write the other characters as JSON escapes. ``[1:-1]`` removes the quotes.
             line = "".join(character if character.isascii() else json.dumps(character)[1:-1] for character in line)
         with self._lock, suppress(OSError, ValueError):  # the stream is closed
             stream.write(line + "\n")
@@ -166,7 +171,9 @@ def log_as_json() -> ExitStack:
     The program's own handlers for standard error and standard output keep their levels and filters, but write JSON too.
     The program may add handlers at any time, so this patches `logging.StreamHandler.emit` on the class.
     """
-    stream, undo, original_emit = _JsonStream(sys.stderr), ExitStack(), logging.StreamHandler.emit
+    stream = _JsonStream(sys.stderr)
+    undo = ExitStack()
+    original_emit = logging.StreamHandler.emit
 
     def emit(handler: logging.StreamHandler[Any], record: logging.LogRecord) -> None:
         is_stdout = handler.stream is sys.stdout
@@ -193,7 +200,8 @@ def log_as_json() -> ExitStack:
     replace(terminal_text, "log_line", lambda text, level: stream.write_line(_line_of(text, level)))
     replace(process_exit, "format_line", lambda text: _line_of(text.strip(), logging.WARNING))
     # If the logger "py.warnings" had no handler, Python would add a `NullHandler`, and warnings would be lost.
-    warnings, handler = logging.getLogger("py.warnings"), logging.StreamHandler(stream)
+    warnings = logging.getLogger("py.warnings")
+    handler = logging.StreamHandler(stream)
     warnings.addHandler(handler)
     undo.callback(warnings.removeHandler, handler)
     # In the text format these lines bypass `logging`, so the program's logging configuration must not disable them

@@ -43,9 +43,8 @@ class WorkerScope(NamedTuple):
     @property
     def notice(self) -> str:
         """A message that names the queues in `unserved_queues`, and the option that would include them."""
-        all_queues = ",".join(
-            sorted({*self.unserved_queues, *(known_workflows()[name].queue for name in self.workflows)})
-        )
+        served_queues = {known_workflows()[name].queue for name in self.workflows}
+        all_queues = ",".join(sorted({*self.unserved_queues, *served_queues}))
         return (
             f"not executing runs of queue {', '.join(self.unserved_queues)}; to include them, use --queue {all_queues}"
         )
@@ -68,19 +67,25 @@ def worker_scope(
     if not targets:
         if queue_options:
             raise CommandError("--queue needs a TARGET with the workflows of that queue")
-        return WorkerScope(None, [], [])
-    queues, workflow_by_name = chosen_queues(queue_options or None, "--queue"), known_workflows()
-    for workflow in named_workflows(targets):
-        if workflow.queue not in queues and not queue_options:
-            raise CommandError(
-                f"workflow {workflow.name!r} is in queue {workflow.queue!r}; add --queue {workflow.queue}"
-            )
+        return WorkerScope(queues=None, workflows=[], unserved_queues=[])
+    queues = chosen_queues(queue_options or None, "--queue")  # without the option, only the default queue
+    workflow_by_name = known_workflows()
+    explicit_workflows = named_workflows(targets)
     names = sorted(selected or workflow_by_name)
-    left_out = sorted({workflow.queue for workflow in workflow_by_name.values()} - queues) if not queue_options else []
     names_in_queues = [name for name in names if workflow_by_name[name].queue in queues]
+
+    if not queue_options:
+        for workflow in explicit_workflows:
+            if workflow.queue not in queues:
+                raise CommandError(
+                    f"workflow {workflow.name!r} is in queue {workflow.queue!r}; add --queue {workflow.queue}"
+                )
+        unserved_queues = {workflow.queue for workflow in workflow_by_name.values()} - queues
+        return WorkerScope(queues=None, workflows=names_in_queues, unserved_queues=sorted(unserved_queues))
+
     # A queue that the workflows do not declare gets only runs that were explicitly started in it, and those can belong
     # to any workflow.
-    serves_any_workflow = queue_options and (not names_in_queues or queues - {DEFAULT_QUEUE, *known_queues()})
-    return WorkerScope(
-        sorted(queues) if queue_options else None, names if serves_any_workflow else names_in_queues, left_out
-    )
+    undeclared_queues = queues - {DEFAULT_QUEUE, *known_queues()}
+    if undeclared_queues or not names_in_queues:
+        return WorkerScope(queues=sorted(queues), workflows=names, unserved_queues=[])
+    return WorkerScope(queues=sorted(queues), workflows=names_in_queues, unserved_queues=[])

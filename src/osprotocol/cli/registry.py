@@ -137,7 +137,7 @@ def settings(
 
     # Typer calls this function before any command, with the options that precede the command's name. The command's own
     # context inherits `obj`.
-    context.obj = Session(_single_address(db), json, tuple(env_file or ()))
+    context.obj = Session(url=_single_address(db), json=json, env_files=tuple(env_file or ()))
     undo = watch_logging()  # This must happen before a command imports the user's program.
     # When `osp` is called from another program, such as a test, restore that program's logging afterward.
     if not process_exit.is_ours:
@@ -146,7 +146,9 @@ def settings(
 
 def _session_of(root: Session, db: list[str] | None, env_files: list[str] | None, json: bool) -> Session:
     """Return the session of a command, from the options before its name and those after it."""
-    return Session(_single_address(db) or root.url, json or root.json, (*root.env_files, *(env_files or ())))
+    return Session(
+        url=_single_address(db) or root.url, json=json or root.json, env_files=(*root.env_files, *(env_files or ()))
+    )
 
 
 def _single_address(addresses: list[str] | None) -> str | None:
@@ -199,7 +201,7 @@ def group(name: str, help: str) -> typer.Typer:
 
 async def _run_with_exit_deadline(work: Awaitable[int | None]) -> int | None:
     """Await a command, and keep threads that its steps abandoned from holding the process open afterwards."""
-    code: int | None = ExitCode.ENGINE
+    code: int | None = ExitCode.ENGINE  # the exit code if the command raises
     try:
         code = await work
         return code

@@ -20,7 +20,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation.urls import may_have_password
 from osprotocol.cli import django_project
@@ -33,6 +33,13 @@ _ERROR_CODE = "target"
 """The code of this module's errors in ``--json`` output."""
 _MAIN_GUARD_ADVICE = "it runs a program when it is imported; put that below 'if __name__ == \"__main__\":'"
 """The advice for a script that has no ``__main__`` guard."""
+
+
+class _TargetParts(NamedTuple):
+    """A target's module or file, and the workflow name after its colon; None if the target has no name."""
+
+    location: str
+    name: str | None
 
 
 def load_workflow(target: str) -> Workflow[..., Any]:
@@ -99,15 +106,14 @@ def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
     # Django has already imported the workflows of every app, so "all registered workflows" would be too many.
     if django_project.has_app() and django_project.APP_NAME not in targets:
         return frozenset(workflow.name for workflow in load_workflows(targets))
-    module_targets = [target for target in targets if _split_target(target)[1] is None]
+    module_targets = [target for target in targets if _split_target(target).name is None]
     load_workflows(module_targets)
     if len(module_targets) == len(targets):
         return None
     # Read the registry before importing the named targets, whose modules may register other workflows too.
     names_from_modules = frozenset(known_workflows() if module_targets else ())
-    return names_from_modules | {
-        workflow.name for workflow in load_workflows([target for target in targets if target not in module_targets])
-    }
+    named_targets = [target for target in targets if target not in module_targets]
+    return names_from_modules | {workflow.name for workflow in load_workflows(named_targets)}
 
 
 def named_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
@@ -115,7 +121,7 @@ def named_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
     return [
         load_workflow(target)
         for target in targets
-        if _split_target(target)[1] is not None or _is_bare_workflow_name(target)
+        if _split_target(target).name is not None or _is_bare_workflow_name(target)
     ]
 
 
@@ -136,21 +142,28 @@ def target_files(targets: Sequence[str]) -> list[Path]:
     return [Path(location) for location, _ in map(_split_target, targets) if location.endswith(".py")]
 
 
-def _split_target(target: str) -> tuple[str, str | None]:
-    """Split a target into its location and its workflow name, which is None if the target has no name."""
-    # Reject a database URL first and without quoting it, because the other errors would print its password.
-    if "://" in target or (may_have_password(target) and not os.path.isfile(target.rpartition(":")[0])):
+def _split_target(target: str) -> _TargetParts:
+    """Split a target at its last colon.
+
+    Raises:
+        CommandError: the target looks like a URL, or its location or name is empty.
+    """
+    location, colon, name = target.rpartition(":")
+    # Reject a database URL first and without quoting it, because the other errors would print its password. The path
+    # of an existing file is accepted, even if it looks as if it had a password.
+    is_url = "://" in target or (may_have_password(target) and not os.path.isfile(location))
+    if is_url:
         raise CommandError(
             "a URL is not a target; pass it with --db, and use module:workflow or file.py:workflow", _ERROR_CODE
         )
-    location, colon, name = target.rpartition(":")
     # On Windows, the colon in ``C:\flow.py`` does not introduce a workflow's name.
-    is_colon_of_drive = os.path.splitdrive(target)[0] == f"{location}:" and name.endswith(".py")
-    if not colon or is_colon_of_drive:
-        location, colon, name = target, "", ""
-    if not location or (colon and not name):
+    drive, _ = os.path.splitdrive(target)
+    is_colon_of_drive = drive == f"{location}:" and name.endswith(".py")
+    if target and (not colon or is_colon_of_drive):
+        return _TargetParts(location=target, name=None)
+    if not location or not name:
         raise CommandError(f"{target!r} is not a target; use module:workflow or file.py:workflow", _ERROR_CODE)
-    return location, name or None
+    return _TargetParts(location, name)
 
 
 def _workflows_of(module: ModuleType) -> list[Workflow[..., Any]]:
@@ -215,25 +228,17 @@ def _missing_module_message(location: str) -> str:
     if not django_project.has_app():
         return f"module {location!r} does not exist"
     names = list(known_workflows())
-    similar_names = [name for name in names if name.endswith(f".{location}")] or difflib.get_close_matches(
-        location, names, 1
-    )
+    similar_names = [name for name in names if name.endswith(f".{location}")]
+    if not similar_names:
+        similar_names = difflib.get_close_matches(location, names, n=1)
     advice = f"did you mean {similar_names[0]}?" if similar_names else "'manage.py osp workflows' lists the workflows"
     return f"there is no workflow or module {location!r}; {advice}"
 
 
 def _import_error(location: str, error: BaseException) -> CommandError:
     """Return the error for a module whose import raised, with the failing line and advice for common causes."""
-    frames = traceback.extract_tb(error.__traceback__)
-    last_frame = frames[-1] if frames else None
-    line_suffix = (
-        f" at {last_frame.filename}:{last_frame.lineno}"
-        if last_frame is not None and "importlib" not in last_frame.filename
-        else ""
-    )
-    if isinstance(error, SyntaxError):
-        line_suffix = f" at {error.filename}:{error.lineno}"
     text = error.msg if isinstance(error, SyntaxError) else str(error)
+    line_suffix = _failing_line_suffix(error)
     if isinstance(error, RuntimeError) and "asyncio.run()" in text:
         text = _MAIN_GUARD_ADVICE
     elif isinstance(error, SystemExit) and error.code == ExitCode.USAGE:
@@ -244,6 +249,16 @@ def _import_error(location: str, error: BaseException) -> CommandError:
             f"cannot import {location}: Django is not set up; {django_project.SETUP_ADVICE}", _ERROR_CODE
         )
     return CommandError(f"cannot import {location}: {type(error).__name__}: {text}{line_suffix}", _ERROR_CODE)
+
+
+def _failing_line_suffix(error: BaseException) -> str:
+    """Return " at FILE:LINE" for the place where an import failed; "" if that is inside `importlib`."""
+    if isinstance(error, SyntaxError):
+        return f" at {error.filename}:{error.lineno}"
+    frames = traceback.extract_tb(error.__traceback__)
+    if not frames or "importlib" in frames[-1].filename:
+        return ""
+    return f" at {frames[-1].filename}:{frames[-1].lineno}"
 
 
 def _import_module(name: str) -> ModuleType:
@@ -291,11 +306,18 @@ def _import_file(path: Path) -> ModuleType:
     # `root` is the folder that contains the file's outermost package, or the file's own folder if it is in no package.
     root = next((folder for folder in path.parents if not (folder / "__init__.py").is_file()), path.parent)
     if levels := _relative_levels(path):
-        # The relative imports may reach above `root`, into packages without ``__init__.py``. `min` picks the outer
-        # folder.
-        return _import_from_package(path, min(root, path.parents[min(levels, len(path.parents) - 1)]))
+        # The relative imports may reach above `root`, into packages without ``__init__.py``. One dot needs the folder
+        # above the file's own, which is ``parents[1]``.
+        root_of_imports = path.parents[min(levels, len(path.parents) - 1)]
+        outer_root = min(root, root_of_imports)  # a folder sorts before the folders inside it
+        return _import_from_package(path, outer_root)
     if str(root) not in sys.path and root != path.parent:
         sys.path.append(str(root))  # so that the file can import its own package by name
+    return _import_as_top_level(path)
+
+
+def _import_as_top_level(path: Path) -> ModuleType:
+    """Import a file as a top-level module named after the file, unless that has already happened."""
     name = path.stem
     loaded = sys.modules.get(name)
     if loaded is not None:

@@ -1,8 +1,12 @@
 """Parses command-line text into values: durations, times, labels, answers and the inputs of workflows.
 
-`parse_value` converts one text according to a JSON Schema, so that ``42`` is a number for an ``int`` parameter and a
-string for a ``str`` parameter. `parse_input` builds a workflow's arguments from several *words* (command-line
-arguments).
+The file has three sections:
+
+- The options: each function parses one kind of option, such as a duration, a time or ``--retry``.
+- Single values: `parse_value` converts one text according to a JSON Schema, so that ``42`` is a number for an ``int``
+  parameter and a string for a ``str`` parameter.
+- Inputs: `parse_input` builds a workflow's arguments from several *words* (command-line arguments), and calls
+  `parse_value` for each.
 
 A workflow's *main parameter* is the one that may be passed without its name: the only required parameter, or the first
 if none is required (`bare_parameter_name`). The arguments `option` and `subject` name what is being parsed, for error
@@ -41,6 +45,9 @@ _MAX_RETRY_DIGITS = 9
 """The most digits that the count in ``--retry`` may have."""
 _MISSPELLING_CUTOFF = 0.75
 """The `difflib` similarity, from 0 to 1, at which one name is taken for a misspelling of another."""
+
+
+# -------------------------------------------------------------------- options
 
 
 def parse_duration(text: str, option: str) -> timedelta:
@@ -82,7 +89,7 @@ def parse_start_time(text: str, option: str) -> datetime | timedelta:
     if parsed.tzinfo is not None:
         return parsed
     try:
-        parse_date(text, None)
+        parse_date(text, decimal_mark=None)  # raises if the text has a time of day
     except ValueError:
         raise CommandError(f"{option}: {text!r} has no time zone; add one, as in 2026-12-24T09:00+01:00") from None
     return _in_local_zone(parsed, option)
@@ -151,6 +158,9 @@ def parse_labels(pairs: Sequence[str]) -> dict[str, str]:
     return value_by_name
 
 
+# -------------------------------------------------------------- single values
+
+
 def locale_decimal_mark() -> DecimalMark:
     """Return the decimal mark of the terminal's locale, or None if the locale does not determine it."""
     return decimal_mark(os.environ.get("LC_ALL") or os.environ.get("LC_NUMERIC") or os.environ.get("LANG", ""))
@@ -216,17 +226,14 @@ def parse_value(text: str, schema: Any, subject: str, root: Any = None) -> Any:
     plain, is_nullable, _ = unwrap(schema, schema if root is None else root)
     if text == "null" and is_nullable:
         return None
-    is_json_number = bool(_JSON_NUMBER.fullmatch(text.strip()))
-    # ISO 8601 and JSON numbers need no conversion, unless the number may stand for a string, such as a `Decimal` or a
-    # date like 20301231.
-    if not _ISO_START.match(text) and not (is_json_number and "anyOf" not in plain and plain.get("type") != "string"):
-        try:
-            if (value := _in_local_notation(text, plain, "." if is_json_number else None)) is not None:
-                return value
-        except AmbiguousError as error:
-            raise InvalidValueError(subject, (("$", str(error)),)) from None
+    try:
+        if (value := _in_everyday_notation(text, plain)) is not None:
+            return value
+    except AmbiguousError as error:
+        raise InvalidValueError(subject, (("$", str(error)),)) from None
     if is_text(schema, root):
-        if len(text) > 1 and text[0] == text[-1] == '"':
+        is_quoted = len(text) > 1 and text[0] == text[-1] == '"'
+        if is_quoted:
             with suppress(InvalidValueError):
                 return parse(text, subject)
         return text
@@ -236,6 +243,20 @@ def parse_value(text: str, schema: Any, subject: str, root: Any = None) -> Any:
         if text.lstrip()[:1] in ("{", "["):
             raise
         return text
+
+
+def _in_everyday_notation(text: str, schema: Mapping[str, Any]) -> Any:
+    """Like `_in_local_notation`, but without a locale. Return None for ISO 8601 and JSON, which need no conversion."""
+    if _ISO_START.match(text):
+        return None
+    if not _JSON_NUMBER.fullmatch(text.strip()):
+        return _in_local_notation(text, schema, mark=None)
+    # A JSON number may stand for a string, such as a `Decimal` or a date like 20301231.
+    may_be_string = "anyOf" in schema or schema.get("type") == "string"
+    return _in_local_notation(text, schema, mark=".") if may_be_string else None
+
+
+# --------------------------------------------------------------------- inputs
 
 
 def parse_input(words: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any]:
@@ -250,29 +271,29 @@ def parse_input(words: Sequence[str], schema: dict[str, Any], subject: str) -> d
     unnamed_words = [word for word in words if not _is_pair(word)]
     if len(unnamed_words) > 1:
         raise CommandError(f"{subject}: use one JSON value, key=value pairs or @FILE", "input")
-    schema_by_parameter, main_name = schema["properties"], bare_parameter_name(schema)
+    schema_by_parameter = schema["properties"]
+    main_name = bare_parameter_name(schema)
     if not unnamed_words and (sole_argument := _sole_argument_from_pairs(pairs, schema, subject)) is not None:
         return {str(main_name): sole_argument}
+
+    # Each pair names either a parameter or a field of the main parameter.
     main_fields = _unambiguous_main_fields(schema, main_name)
-    for word in pairs:
-        name = word.partition("=")[0]
-        if name not in schema_by_parameter and name not in main_fields:
+    parameter_pairs, field_pairs = [], []
+    for pair in pairs:
+        name, _, _ = pair.partition("=")
+        if name in schema_by_parameter:
+            parameter_pairs.append(pair)
+        elif name in main_fields:
+            field_pairs.append(pair)
+        else:
             raise CommandError(f"{subject}: unknown argument {name!r}; use {arguments_usage(schema)}", "input")
+
+    # Pairs of fields override the unnamed word, and pairs of parameters override both.
     arguments = _arguments_from_word(unnamed_words[0], main_name, schema, subject) if unnamed_words else {}
-    main_field_values = _parse_pairs(
-        [word for word in pairs if word.partition("=")[0] in main_fields], main_fields, schema, subject
-    )
+    main_field_values = _parse_pairs(field_pairs, main_fields, schema, subject)
     if main_name is not None and main_field_values:
         arguments[main_name] = {**arguments.get(main_name, {}), **main_field_values}
-    return {
-        **arguments,
-        **_parse_pairs(
-            [word for word in pairs if word.partition("=")[0] in schema_by_parameter],
-            schema_by_parameter,
-            schema,
-            subject,
-        ),
-    }
+    return arguments | _parse_pairs(parameter_pairs, schema_by_parameter, schema, subject)
 
 
 def _sole_argument_from_pairs(pairs: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any] | None:
@@ -281,22 +302,21 @@ def _sole_argument_from_pairs(pairs: Sequence[str], schema: dict[str, Any], subj
     Return None if the pairs are not such fields. A pair with the parameter's own name is ambiguous: ``order={...}``
     passes the whole argument, but ``order=5`` sets a field if the type declares a field ``order``.
     """
-    main_name, declared_fields, extra_field_schema = (
-        bare_parameter_name(schema),
-        bare_fields(schema),
-        other_bare_fields(schema),
-    )
+    main_name = bare_parameter_name(schema)
+    declared_fields = bare_fields(schema)
+    extra_field_schema = other_bare_fields(schema)  # None unless the type takes any key, as a dict does
     text_by_name = {name: text for name, _, text in (word.partition("=") for word in pairs)}
     schema_by_name = {name: declared_fields.get(name, extra_field_schema) for name in text_by_name}
     # A schema of None means that the parameter's type does not accept that field.
     if not text_by_name or None in schema_by_name.values():
         return None
     if main_name in text_by_name:
-        is_whole_argument = text_by_name[main_name].lstrip().startswith(("{", "@")) or text_by_name[main_name] == "null"
-        if len(text_by_name) == 1 and (
-            is_whole_argument or main_name not in properties_of(schema["properties"][main_name], schema)
-        ):
-            return None
+        if len(text_by_name) == 1:
+            text = text_by_name[main_name]
+            is_whole_argument = text.lstrip().startswith(("{", "@")) or text == "null"
+            if is_whole_argument or main_name not in properties_of(schema["properties"][main_name], schema):
+                return None
+        # Beside other pairs, the name is a key of a plain dict, but a field of a model only if the model declares it.
         if declared_fields and main_name not in declared_fields:
             return None
     return _parse_pairs(pairs, schema_by_name, schema, subject)
@@ -308,16 +328,17 @@ def _unambiguous_main_fields(schema: dict[str, Any], main_name: str | None) -> d
     The result is empty if a field has the main parameter's own name.
     """
     fields = {} if main_name is None else properties_of(schema["properties"][main_name], schema)
-    return (
-        {}
-        if main_name in fields
-        else {name: field_schema for name, field_schema in fields.items() if name not in schema["properties"]}
-    )
+    if main_name in fields:
+        return {}
+    return {name: field_schema for name, field_schema in fields.items() if name not in schema["properties"]}
 
 
 def arguments_usage(schema: dict[str, Any]) -> str:
     """Return the usage text for a workflow's arguments, with optional ones in brackets: ``city=... [days=...]``."""
-    names, required, main_name = [*schema["properties"]], [*schema.get("required", ())], bare_parameter_name(schema)
+    names = list(schema["properties"])
+    required = list(schema.get("required", ()))
+    main_name = bare_parameter_name(schema)
+    # Show the fields of the main parameter in its place.
     if fields := _unambiguous_main_fields(schema, main_name):
         names = [*fields, *(name for name in names if name != main_name)]
         required += plain_schema(schema["properties"][main_name], schema).get("required", ())
@@ -334,7 +355,9 @@ def _arguments_from_word(word: str, main_name: str | None, schema: dict[str, Any
     wants_text = main_name is not None and is_text(main_schema, schema)
     if is_json_file(word) and not wants_text and not word.startswith("@") and os.path.isfile(word):
         word = "@" + word
-    text, is_from_json_file = text_of(word), word.startswith("@") and is_json_file(word)
+    text = text_of(word)
+    is_from_json_file = word.startswith("@") and is_json_file(word)
+    # A string parameter may itself take JSON as its text, so there an object holds arguments only if it names one.
     if text.lstrip()[:1] == "{" and (not wants_text or _has_any_key(text, schema["properties"])):
         return dict(as_named_fields(parse(text, subject), schema))
     if wants_text and is_from_json_file:
@@ -353,10 +376,11 @@ def _text_in_json_file(word: str, text: str, name: str, subject: str) -> str:
     value = parse(text, subject)
     if isinstance(value, str):
         return value
-    if isinstance(value, dict) and len(value) == 1 and isinstance(next(iter(value.values())), str):
-        for key in get_close_matches(name, value, cutoff=_MISSPELLING_CUTOFF):
-            advice = f"to pass the file as text, use {name}={word}"
-            raise CommandError(f"{subject}: {word[1:]} has {key!r}, not {name!r}; correct it, or, {advice}", "input")
+    is_single_text_field = isinstance(value, dict) and len(value) == 1 and isinstance(next(iter(value.values())), str)
+    if is_single_text_field and (similar_keys := get_close_matches(name, value, cutoff=_MISSPELLING_CUTOFF)):
+        problem = f"{word[1:]} has {similar_keys[0]!r}, not {name!r}"
+        advice = f"to pass the file as text, use {name}={word}"
+        raise CommandError(f"{subject}: {problem}; correct it, or, {advice}", "input")
     say(f"{word[1:]} has no field {name!r}, so its whole text is that argument")
     return text
 

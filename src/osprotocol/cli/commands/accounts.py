@@ -170,16 +170,16 @@ async def user_list(session: Session) -> None:
 
 def _user_row(user: UserInfo) -> tuple[object, ...]:
     disabled = "disabled" if user.disabled else ""
-    sign_in_methods = ", ".join(
-        method for method in ("password" if user.has_password else None, user.account) if method
-    )
+    sign_in_methods = ["password"] if user.has_password else []
+    if user.account:
+        sign_in_methods.append(user.account)
     workflows = ", ".join(user.workflows or ("all",))
     return (
         user.name,
         ", ".join(user.roles),
         ", ".join(user.groups),
         disabled,
-        sign_in_methods,
+        ", ".join(sign_in_methods),
         format_when(user.created_at),
         workflows,
     )
@@ -274,8 +274,9 @@ async def away(
 
     You can still answer them yourself.
     """
-    # There are two valid forms: --back alone, or both --deputy and --until.
-    if back != (deputy is None and until is None) or (deputy is None) != (until is None):
+    ends_absence = back and deputy is None and until is None
+    begins_absence = not back and deputy is not None and until is not None
+    if not (ends_absence or begins_absence):
         raise CommandError("use --deputy NAME and --until TIME, or --back")
     ends_at = None if until is None else parse_end_time(until, "--until")
     async with session.services() as services:
@@ -415,12 +416,13 @@ async def audit_verify(
         # of the first altered record, or None if the log is intact.
         altered_number = await services.audit_log.verify(saved_head)
         head_number, head_hash = await services.audit_log.head()
-    text = f"{head_number} records, none changed; head {head_number}:{head_hash}"
-    if altered_number is not None:
+    if altered_number is None:
+        text = f"{head_number} records, none changed; head {head_number}:{head_hash}"
+    elif altered_number > head_number:
+        reason = "the log was cut off, or it is another log"
+        text = f"record {altered_number} is missing, the last one is {head_number}: {reason}"
+    else:
         text = f"record {altered_number} was changed or removed"
-        if altered_number > head_number:
-            reason = "the log was cut off, or it is another log"
-            text = f"record {altered_number} is missing, the last one is {head_number}: {reason}"
     session.write({"records": head_number, "broken": altered_number, "head": f"{head_number}:{head_hash}"}, text)
     return ExitCode.SUCCESS if altered_number is None else ExitCode.FAILED
 

@@ -15,16 +15,15 @@ from typing import TYPE_CHECKING
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import duration
 from osprotocol.cli.sources import read_file
-from osprotocol.cli.values import parse_duration as read_duration
+from osprotocol.cli.values import parse_duration
 from osprotocol.protocol.reach import Address
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
     from osprotocol.server.settings import ChannelSettings, SlackSettings
 
-_CHANNEL_VARIABLE = re.compile(r"OSP_CHANNEL_([A-Za-z0-9_]+?)(_FILE)?")
-"""Matches the variable of a channel. Group 1 is the channel's name; group 2 is set if the value is a file with the
-URL."""
+_CHANNEL_VARIABLE = re.compile(r"OSP_CHANNEL_(?P<name>[A-Za-z0-9_]+?)(?P<file_suffix>_FILE)?")
+"""Matches the variable of a channel. With the suffix, the value is the path of a file with the URL."""
 _SLACK_PREFIX_BY_VARIABLE = {"OSP_SLACK_BOT": "xoxb-", "OSP_SLACK_APP": "xapp-"}
 """The variables with the two tokens of the Slack app, in the order of the fields of `SlackSettings`."""
 
@@ -48,10 +47,8 @@ def channel_settings() -> tuple[ChannelSettings | SlackSettings, ...]:
         name_match = _CHANNEL_VARIABLE.fullmatch(variable)
         if name_match is None or not value:
             continue
-        name, url = (
-            name_match[1].lower().replace("_", "-"),
-            (read_file(value, variable) if name_match[2] else value).strip(),
-        )
+        name = name_match["name"].lower().replace("_", "-")
+        url = (read_file(value, variable) if name_match["file_suffix"] else value).strip()
         if name in channel_by_name:
             raise CommandError(
                 f"{channel_by_name[name].source} and {variable} configure the same channel; unset one of them"
@@ -68,11 +65,11 @@ def _slack_settings() -> SlackSettings | None:
 
     token_by_variable = dict[str, str]()
     for name, prefix in _SLACK_PREFIX_BY_VARIABLE.items():
-        value_by_variable = {variable: os.environ.get(variable, "") for variable in (name, f"{name}_FILE")}
-        if all(value_by_variable.values()):
+        value = os.environ.get(name, "")
+        file = os.environ.get(f"{name}_FILE", "")
+        if value and file:
             raise CommandError(f"{name} and {name}_FILE are both set; unset one of them")
-        file = value_by_variable[f"{name}_FILE"]
-        token = (read_file(file, f"{name}_FILE") if file else value_by_variable[name]).strip()
+        token = (read_file(file, f"{name}_FILE") if file else value).strip()
         if token and not (token.startswith(prefix) and token.isascii() and token.isprintable()):
             raise CommandError(f"{name} is not a token that begins with {prefix}")
         token_by_variable[name] = token
@@ -108,7 +105,7 @@ async def read_addresses(
     for word in words:
         destination, colon, delay = word.partition(":")
         channel, _, to = destination.partition("=")
-        after_ms = round(read_duration(delay, word).total_seconds() * 1_000) if colon else 0
+        after_ms = round(parse_duration(delay, word).total_seconds() * 1_000) if colon else 0
         addresses.append(Address(channel=channel, to=to, after_ms=after_ms, outcomes=outcomes, problems=problems))
     if addresses:
         # Register the channels now: the server may not have started with this environment yet.

@@ -66,11 +66,8 @@ async def check(
         _write_report(session, name, results_by_workflow[name])
     if not results_by_workflow and not session.json:
         write("no unfinished runs")
-    return (
-        ExitCode.FAILED
-        if any(result.problem for results in results_by_workflow.values() for result in results)
-        else ExitCode.SUCCESS
-    )
+    would_any_stop = any(result.problem for results in results_by_workflow.values() for result in results)
+    return ExitCode.FAILED if would_any_stop else ExitCode.SUCCESS
 
 
 @asynccontextmanager
@@ -122,8 +119,9 @@ def _write_report(session: Session, workflow_name: str, results: list[ReplayResu
     run_ids_by_problem: dict[str, list[str]] = defaultdict(list)
     for result in stopped:
         run_ids_by_problem[result.problem or ""].append(result.run_id)
-    by_frequency = sorted(run_ids_by_problem.items(), key=lambda item: -len(item[1]))
-    for problem, run_ids in by_frequency[:_MAX_LISTED_PROBLEMS]:
+    by_frequency = sorted(run_ids_by_problem, key=lambda problem: -len(run_ids_by_problem[problem]))
+    for problem in by_frequency[:_MAX_LISTED_PROBLEMS]:
+        run_ids = run_ids_by_problem[problem]
         more = f" and {len(run_ids) - _MAX_LISTED_RUNS} more" if len(run_ids) > _MAX_LISTED_RUNS else ""
         write(f"  {len(run_ids)} would stop: {clean(problem)}")
         write(f"    {', '.join(run_ids[:_MAX_LISTED_RUNS])}{more}")
@@ -139,7 +137,7 @@ def _problem_to_wire(result: ReplayResult) -> dict[str, Any]:
     If the code and the journal disagree, ``key`` is the position, ``recorded`` describes the call in the journal, and
     ``asked`` describes the call that the new code makes.
     """
-    difference = result.difference
-    journal_fields = {} if difference is None else {"key": difference.key, "recorded": difference.recorded}
-    code_fields = {} if difference is None else {"asked": difference.asked}
-    return {"runId": result.run_id, "message": result.problem, **journal_fields, **code_fields}
+    fields: dict[str, Any] = {"runId": result.run_id, "message": result.problem}
+    if (difference := result.difference) is not None:
+        fields |= {"key": difference.key, "recorded": difference.recorded, "asked": difference.asked}
+    return fields

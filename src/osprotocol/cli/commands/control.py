@@ -9,7 +9,9 @@ A command takes one of three paths, which differ in their output:
 - `_apply_to_each` has the same output as `_apply_in_bulk`, for the actions that have no bulk command.
 
 `cli/registry.py` expands a parameter of type `RunFilter` into the options ``--status``, ``--workflow``, ``--label`` and
-``--text``, and appends the `price` of a command, a warning about its consequences, to the help.
+``--text``. The parameter, `chosen`, is then a dict of the options that were given, and so is false without a filter.
+The registry also appends the `price` of a command, a warning about its consequences, to the help. `c` is the module of
+the commands that `decide` takes.
 """
 
 from __future__ import annotations
@@ -66,7 +68,7 @@ async def pause(
     if runs and len(runs) == 1 and not chosen:
         return await _apply_to_one(session, runs[0], act)
     # `_apply_in_bulk` replaces an empty name with the client's user, here and in the other commands.
-    return await _apply_in_bulk(session, runs, chosen, c.Pause(by or "", reason))
+    return await _apply_in_bulk(session, runs, chosen, c.Pause(by=by or "", reason=reason))
 
 
 @command("resume")
@@ -93,7 +95,7 @@ async def resume(
 
     if runs and len(runs) == 1 and not chosen:
         return await _apply_to_one(session, runs[0], act)
-    return await _apply_in_bulk(session, runs, chosen, c.Resume(by or ""))
+    return await _apply_in_bulk(session, runs, chosen, c.Resume(by=by or ""))
 
 
 async def _resume_restored(session: Session, by: str | None) -> ExitCode:
@@ -127,16 +129,15 @@ async def cancel(
     chosen: RunFilter,
 ) -> ExitCode:
     """Cancel runs. Their cleanup code runs first, unless you use --force."""
+    graceful = False if force else None  # None keeps the default behavior
 
     async def act(execution: Execution[Any]) -> str:
-        # Without --force, `graceful=None` keeps the default behavior.
-        outcome = await execution.cancel(reason, by=by, graceful=False if force else None)
+        outcome = await execution.cancel(reason, by=by, graceful=graceful)
         return outcome if outcome == "cancelled" else CANCELLING
 
     if runs and len(runs) == 1 and not chosen:
         return await _apply_to_one(session, runs[0], act)
-    # The last argument is `graceful`.
-    return await _apply_in_bulk(session, runs, chosen, c.Cancel(by or "", reason, False if force else None))
+    return await _apply_in_bulk(session, runs, chosen, c.Cancel(by=by or "", reason=reason, graceful=graceful))
 
 
 @command("delete")
@@ -186,13 +187,13 @@ async def retry(
         if again or any(option is not None for option in (failure, ended_since, target)):
             options = "--again, --failure, --ended-since and --run"
             raise CommandError(f"--now is for runs that have not ended; leave out {options}")
-        return await _apply_in_bulk(session, runs, chosen, c.RetryNow(by or ""))
+        return await _apply_in_bulk(session, runs, chosen, c.RetryNow(by=by or ""))
     chosen.update(ended_filter(failure, ended_since))
     if runs and len(runs) == 1 and not chosen:
         return await _retry_one(session, runs[0], target, again=again, by=by)
     if target is not None:
         raise CommandError("--run follows one run, so name exactly one, without filters; for many, start 'osp worker'")
-    return await _apply_in_bulk(session, runs, chosen, c.RetryRun(by or "", again))
+    return await _apply_in_bulk(session, runs, chosen, c.RetryRun(by=by or "", again=again))
 
 
 async def _retry_one(session: Session, run: str, target: str | None, *, again: bool, by: str | None) -> int:
@@ -261,18 +262,21 @@ async def _apply_in_bulk(
     if bool(runs) == bool(run_filter):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
     async with session.connect() as client:
-        engine, engine_filter, exit_code = engine_of(client), filter_of(**run_filter), ExitCode.SUCCESS
+        engine = engine_of(client)
         # With `only_applicable`, a filter without a status skips the runs whose status does not allow the action.
-        success_text, selector = (
-            ACTION_BY_COMMAND[type(action)].done,
-            RunSelector(engine, action, engine_filter, only_applicable=True),
-        )
-        matching_runs = [] if runs else await selector.all()
-        run_ids = [await _full_id(client, run) for run in runs] if runs else [run.id for run in matching_runs]
-        async for result in steer(engine, run_ids, action._replace(by=action.by or client.person), matching_runs):
-            exit_code = max(
-                exit_code, _write_result(session, result.model_copy(update={"message": result.message or success_text}))
-            )
+        selector = RunSelector(engine, action, filter_of(**run_filter), only_applicable=True)
+        if runs:
+            matching_runs = []
+            run_ids = [await _full_id(client, run) for run in runs]
+        else:
+            matching_runs = await selector.all()
+            run_ids = [run.id for run in matching_runs]
+        action = action._replace(by=action.by or client.person)
+        success_text = ACTION_BY_COMMAND[type(action)].done
+        exit_code = ExitCode.SUCCESS
+        async for result in steer(engine, run_ids, action, snapshots=matching_runs):
+            result_with_message = result.model_copy(update={"message": result.message or success_text})
+            exit_code = max(exit_code, _write_result(session, result_with_message))
     if not run_ids:
         say("no matching runs")
     return exit_code
@@ -297,7 +301,10 @@ def _write_result(session: Session, result: BulkResult) -> ExitCode:
     if result.ok:
         session.write(result, f"{result.run_id} {result.message}")
         return ExitCode.SUCCESS
-    write(to_json(result)) if session.json else say(f"osp: {clean(result.message)}")
+    if session.json:
+        write(to_json(result))
+    else:
+        say(f"osp: {clean(result.message)}")
     return exit_code_for_error_code(result.code)
 
 

@@ -46,6 +46,7 @@ _CHECK_NAME_BY_INCIDENT_KIND = {
 
 These names are older than the kinds, and stay because they are part of the ``--json`` output.
 """
+_INCIDENT_KINDS_THAT_STOP_RUNS = ("no-worker", "deadlock", "jammed")
 _UNFINISHED_STATUSES = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
 _CHECKS_NEEDED_TO_OPEN = ("sqlite", "filesystem", "server", "schema", "integrity")
 """The checks of the first stage. If one of them is ``bad``, no client is opened."""
@@ -67,6 +68,67 @@ class _Check(NamedTuple):
     name: str
     run: Callable[[], Awaitable[list[Finding]]]
     tables: tuple[str, ...] | None
+
+
+class _StuckRunChecks:
+    """The three checks that together report each stuck run once. Call them in the order of their definitions.
+
+    A run is *stuck* if it is damaged, or cannot continue for a reason other than a pause. The checks are separate, so
+    that a locked table or an error skips only one of them.
+    """
+
+    def __init__(self, client: Client, services: Services) -> None:
+        self._client = client
+        self._services = services
+        self._unreported: list[RunSnapshot] = []
+        """The stuck runs that `check_runs` has found, and that no finding has mentioned yet."""
+
+    async def check_runs(self) -> list[Finding]:
+        """Count the unfinished runs, and collect the stuck ones for the later checks."""
+        count_by_status = Counter[str]()
+        async for run in self._client.runs(status=_UNFINISHED_STATUSES):
+            count_by_status[run.status.value] += 1
+            # `run.stuck` is the reason why a run does not continue. A paused queue or workflow is deliberate.
+            if (run.stuck and not is_pause(run.stuck)) or run.damaged:
+                self._unreported.append(run)
+        counts = ", ".join(f"{count} {status}" for status, count in count_by_status.items())
+        findings = [Finding("runs", "good", _with_details(f"{count_by_status.total()} unfinished", counts))]
+        if not self._unreported:
+            findings.append(Finding("stuck", "good", "no stuck runs"))
+        return findings
+
+    async def check_incidents(self) -> list[Finding]:
+        """Report each incident with its effects and the stuck runs that it explains, then what is healthy."""
+        health = await take_health_snapshot(self._services.database, is_thorough=True)
+        incidents = find_incidents(health)
+        findings = []
+        for incident in incidents:
+            if explained_runs := self._take_runs_explained_by(incident):
+                text = f"{clean(incident.summary)}; {_describe_stuck(explained_runs)} {incident_label(incident)}"
+                findings.append(Finding("stuck", "bad", text))
+            else:
+                findings.append(_finding_of(incident, incident_line(incident)))
+            findings += [_finding_of(effect, f"as a result: {incident_line(effect)}") for effect in incident.effects]
+        return [*findings, *_healthy_findings(health, incidents)]
+
+    async def check_unexplained(self) -> list[Finding]:
+        """Report the stuck runs that no incident explains.
+
+        These runs are damaged, or wait for a slot of a limit that will not become free by itself.
+        """
+        return [Finding("stuck", "bad", _describe_stuck(self._unreported))] if self._unreported else []
+
+    def _take_runs_explained_by(self, incident: Incident) -> list[RunSnapshot]:
+        """Remove and return the unreported runs of the workflows that an incident stops, except the damaged ones."""
+        if incident.kind not in _INCIDENT_KINDS_THAT_STOP_RUNS:
+            return []
+
+        def is_explained(run: RunSnapshot) -> bool:
+            return run.workflow in incident.workflows and not run.damaged
+
+        explained_runs = [run for run in self._unreported if is_explained(run)]
+        self._unreported = [run for run in self._unreported if not is_explained(run)]
+        return explained_runs
 
 
 async def check_everything(session: Session) -> list[Finding]:
@@ -99,23 +161,19 @@ def _reason_not_to_open(findings: list[Finding]) -> str | None:
 
 
 def _client_checks(client: Client) -> Iterator[_Check]:
-    """Yield the checks of the second stage, which must run in this order.
-
-    Three of them share the list `stuck_runs`. `_check_runs` fills it, `_check_incidents` removes the runs that an
-    incident explains, and `_check_unexplained_stuck_runs` reports the rest.
-    """
+    """Yield the checks of the second stage, in the order in which they run."""
     services = services_of(client)
-    stuck_runs: list[RunSnapshot] = []
+    stuck_run_checks = _StuckRunChecks(client, services)
     run_tables = (*_TABLES_READ_TO_OPEN, "requests", "large_values", "step_waits", "step_limits")
     run_and_account_tables = (*run_tables, "users", "tokens", "addresses", "reach", "devices", "inboxes")
     # Only PostgreSQL has no path. For SQLite, the first stage has already verified the audit log.
     if services.database.path is None:
         yield _Check("audit", lambda: _check_audit_log(services), ("audit", "audit_texts", "settings"))
     yield _Check("workers", lambda: _check_workers(client), ("workers", "runs"))
-    yield _Check("runs", lambda: _check_runs(client, stuck_runs), run_tables)
+    yield _Check("runs", stuck_run_checks.check_runs, run_tables)
     yield _Check("requests", lambda: _check_requests(client), run_and_account_tables)
-    yield _Check("incidents", lambda: _check_incidents(services, stuck_runs), None)
-    yield _Check("stuck", lambda: _check_unexplained_stuck_runs(stuck_runs), ())
+    yield _Check("incidents", stuck_run_checks.check_incidents, tables=None)
+    yield _Check("stuck", stuck_run_checks.check_unexplained, tables=())
     yield _Check("addresses", lambda: _check_notifications(services), run_and_account_tables)
     yield _Check("approvers", lambda: _check_approvers(services), run_and_account_tables)
     yield _Check("guards", lambda: _check_guards(services), run_and_account_tables)
@@ -216,31 +274,19 @@ def _abbreviated(names: list[str]) -> str:
     return ", ".join(map(clean, names[:_MAX_LISTED])) + more
 
 
+def _with_details(summary: str, details: str) -> str:
+    return f"{summary}: {details}" if details else summary
+
+
 async def _check_workers(client: Client) -> list[Finding]:
     """List the live workers, and report those with abandoned threads, which still execute steps that were given up."""
     alive = [worker for worker in await client.workers() if worker.status == "alive"]
     names = ", ".join(f"{worker.id} ({worker.runs} runs)" for worker in alive[:_MAX_LISTED])
-    findings = [Finding("workers", "good" if alive else "note", f"{len(alive)} alive{f': {names}' if names else ''}")]
+    findings = [Finding("workers", "good" if alive else "note", _with_details(f"{len(alive)} alive", names))]
     for worker in alive:
         if worker.abandoned_threads and worker.problem is None:
             threads = f"abandoned threads: {worker.abandoned_threads}; its log names the steps that they still execute"
             findings.append(Finding("workers", "note", clean(f"{worker.id} ({worker.name}) has {threads}")))
-    return findings
-
-
-async def _check_runs(client: Client, stuck_runs: list[RunSnapshot]) -> list[Finding]:
-    """Count the unfinished runs, and append those that are damaged or cannot continue to `stuck_runs`."""
-    count_by_status = Counter[str]()
-    async for run in client.runs(status=_UNFINISHED_STATUSES):
-        count_by_status[run.status.value] += 1
-        # `run.stuck` is the reason why a run does not continue. A paused queue or workflow is deliberate, so it is no
-        # problem.
-        if (run.stuck and not is_pause(run.stuck)) or run.damaged:
-            stuck_runs.append(run)
-    counts = ", ".join(f"{count} {status}" for status, count in count_by_status.items())
-    findings = [Finding("runs", "good", f"{count_by_status.total()} unfinished{f': {counts}' if counts else ''}")]
-    if not stuck_runs:
-        findings.append(Finding("stuck", "good", "no stuck runs"))
     return findings
 
 
@@ -254,41 +300,6 @@ async def _check_requests(client: Client) -> list[Finding]:
     return [Finding("requests", level, f"open: {summary}; 'osp inbox' lists them")]
 
 
-async def _check_incidents(services: Services, stuck_runs: list[RunSnapshot]) -> list[Finding]:
-    """Report the incidents and the healthy schedules and webhooks. Remove the explained runs from `stuck_runs`."""
-    health = await take_health_snapshot(services.database, is_thorough=True)
-    incidents = find_incidents(health)
-    return [*_incident_findings(incidents, stuck_runs), *_healthy_findings(health, incidents)]
-
-
-async def _check_unexplained_stuck_runs(stuck_runs: list[RunSnapshot]) -> list[Finding]:
-    """Report the stuck runs that no incident explains.
-
-    These runs are damaged, or wait for a slot of a limit that will not become free by itself.
-    """
-    return [Finding("stuck", "bad", _describe_stuck(stuck_runs))] if stuck_runs else []
-
-
-def _incident_findings(incidents: list[Incident], stuck_runs: list[RunSnapshot]) -> Iterator[Finding]:
-    """Yield a finding for each incident and for its effects, and remove the runs that it explains from `stuck_runs`.
-
-    Only three kinds of incident explain why runs are stuck. Such an incident explains all stuck runs of its workflows,
-    except the damaged ones.
-    """
-    for incident in incidents:
-        affected_workflows = incident.workflows if incident.kind in ("no-worker", "deadlock", "jammed") else ()
-        if explained_runs := [run for run in stuck_runs if run.workflow in affected_workflows and not run.damaged]:
-            stuck_runs[:] = [run for run in stuck_runs if run.workflow not in affected_workflows or run.damaged]
-            yield Finding(
-                "stuck",
-                "bad",
-                f"{clean(incident.summary)}; {_describe_stuck(explained_runs)} {incident_label(incident)}",
-            )
-        else:
-            yield _finding_of(incident, incident_line(incident))
-        yield from (_finding_of(effect, f"as a result: {incident_line(effect)}") for effect in incident.effects)
-
-
 def _healthy_findings(health: HealthSnapshot, incidents: list[Incident]) -> Iterator[Finding]:
     """Report the schedules and webhooks that have no incident."""
     if health.schedules and not any(schedule.warning for schedule in health.schedules):
@@ -300,9 +311,8 @@ def _healthy_findings(health: HealthSnapshot, incidents: list[Incident]) -> Iter
 
 
 def _finding_of(incident: Incident, text: str) -> Finding:
-    return Finding(
-        _CHECK_NAME_BY_INCIDENT_KIND.get(incident.kind, incident.kind), "bad" if incident.fails_doctor else "note", text
-    )
+    check_name = _CHECK_NAME_BY_INCIDENT_KIND.get(incident.kind, incident.kind)
+    return Finding(check_name, "bad" if incident.fails_doctor else "note", text)
 
 
 def _describe_stuck(runs: list[RunSnapshot]) -> str:
@@ -312,4 +322,5 @@ def _describe_stuck(runs: list[RunSnapshot]) -> str:
         ids_by_reason.setdefault(run.stuck or run.damaged, []).append(run.id)
     reasons = "; ".join(f"{', '.join(ids)}: {reason}" for reason, ids in ids_by_reason.items())
     more = f"; and {len(runs) - _MAX_LISTED} more" if len(runs) > _MAX_LISTED else ""
-    return f"{len(runs)} stuck run{'s' * (len(runs) > 1)}: {reasons}{more}"
+    noun = "runs" if len(runs) > 1 else "run"
+    return f"{len(runs)} stuck {noun}: {reasons}{more}"

@@ -132,12 +132,12 @@ async def _subscribe_to_problems(services: Services, owner: str) -> None:
 
 def _subscriptions(owner_reach: Reach) -> list[str]:
     """Return the names of the subscriptions that at least one of the owner's addresses has."""
-    has_results, has_problems = (
-        any(address.outcomes for address in owner_reach.addresses),
-        any(address.problems for address in owner_reach.addresses),
-    )
-    # Multiplying a list by a boolean keeps or drops its item.
-    return ["results of runs"] * has_results + ["problems"] * has_problems
+    names = []
+    if any(address.outcomes for address in owner_reach.addresses):
+        names.append("results of runs")
+    if any(address.problems for address in owner_reach.addresses):
+        names.append("problems")
+    return names
 
 
 def _row(owner_reach: Reach) -> tuple[object, ...]:

@@ -274,11 +274,9 @@ def _mismatch_identity(request: Request) -> tuple[object, ...] | None:
         return None
     if "edit" in details:
         return request.workflow, details["edit"]
-    if details.get("accept", {}).get("name") in (
-        ACCEPTED_CRASH,
-        ACCEPTED_RENAME,
-        SKIPPED_ANSWER,
-    ):  # These are not about a single call, so the position does not matter.
+    # ``accept`` is what the answer "accept" would record. These three are not about a single call, so the position does
+    # not matter.
+    if details.get("accept", {}).get("name") in (ACCEPTED_CRASH, ACCEPTED_RENAME, SKIPPED_ANSWER):
         return request.workflow, details.get("recorded"), details.get("asked")
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
@@ -342,15 +340,15 @@ async def _write_answered_request(session: Session, client: Client, request: Req
     An approval stays open if it needs more votes. If the request is closed but its run cannot continue, for example
     because no worker is running, the reason is printed too.
     """
-    if not session.json and (changes := changes_of(request)):
-        say(clean(f"changed: {summary(changes)}"))
-    if not session.json and (message := message_without_problem(request)):
-        say(clean(f"Note: {message}"))
-    if not session.json:
-        _report_interrupt_result(request)
     if session.json:
         write(to_json(request))
-    elif request.status == "open":
+        return
+    if changes := changes_of(request):
+        say(clean(f"changed: {summary(changes)}"))
+    if message := message_without_problem(request):
+        say(clean(f"Note: {message}"))
+    _report_interrupt_result(request)
+    if request.status == "open":
         write(f"{request.id} recorded; {tally(approvals_of(request), request.required_approvals)}, still open")
     else:
         write(f"{request.id} {request.status}")

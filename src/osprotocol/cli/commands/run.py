@@ -143,7 +143,6 @@ async def run(
     workflow, schema = await find_target(session, target)
     attempt_timeout = _timeout_of(timeout, on_timeout)
     queues = chosen_queues(queue, "--queue") if queue else None
-    # In these cases, another process executes the run.
     executes_elsewhere = detach or each is not None or session.is_remote
     options = RunOptions(
         timeout=attempt_timeout,
@@ -163,9 +162,8 @@ async def run(
     new_run = _NewRun(target, workflow, await input_from(session, workflow, schema, words))
     if detach:
         return await _start_detached(session, new_run)
-    return await _continue_or_start(
-        Foreground(session, target, workflow, queues, scripted_answers, wait, quiet), new_run
-    )
+    foreground = Foreground(session, target, workflow, queues=queues, answers=scripted_answers, wait=wait, quiet=quiet)
+    return await _continue_or_start(foreground, new_run)
 
 
 def _timeout_of(timeout: str | None, on_timeout: str) -> Timeout | None:
@@ -211,12 +209,17 @@ def _queue_of_run(
     Raises:
         CommandError: more than one queue qualifies.
     """
-    if queues and not executes_elsewhere:
-        queues = None if workflow.queue in queues else queues - {DEFAULT_QUEUE, *known_queues()}
-    if queues and len(queues) > 1:
-        raise CommandError(f"--queue: a run is in one queue, not in {' and '.join(sorted(queues))}")
-    # At most one queue is left, and `min` takes it out of the set.
-    return min(queues or (), default=None)
+    if not queues:
+        return None
+    if executes_elsewhere:
+        candidates = queues
+    elif workflow.queue in queues:
+        return None
+    else:
+        candidates = queues - {DEFAULT_QUEUE, *known_queues()}
+    if len(candidates) > 1:
+        raise CommandError(f"--queue: a run is in one queue, not in {' and '.join(sorted(candidates))}")
+    return next(iter(candidates), None)
 
 
 async def find_target(session: Session, target: str) -> tuple[Workflow[..., Any], dict[str, Any] | None]:
@@ -250,7 +253,7 @@ async def input_from(
         raise CommandError(f"{subject} is missing; use {arguments_usage(schema)}", "input")
     if session.interactive:
         try:
-            value = await ask_missing_fields(Terminal(), as_named_fields_by_shape(value, schema), schema, schema)
+            value = await ask_missing_fields(Terminal(), as_named_fields_by_shape(value, schema), schema, root=schema)
         except InputEndedError:
             raise CommandError(f"{subject} is missing", "input") from None
     return workflow.parameters.read(value)
@@ -271,8 +274,10 @@ async def _start_detached(session: Session, new_run: _NewRun) -> int:
     elif is_pause(snapshot.stuck):
         say(clean(snapshot.stuck))
     elif snapshot.stuck and not session.is_remote:
-        problem, options = "has this workflow", ""
-        if (queue := new_run.workflow.run_options.queue or new_run.workflow.queue) != DEFAULT_QUEUE:
+        queue = new_run.workflow.run_options.queue or new_run.workflow.queue
+        if queue == DEFAULT_QUEUE:
+            problem, options = "has this workflow", ""
+        else:
             problem, options = f"serves queue {queue!r}", f" --queue {queue}"
         say(f"no running worker {problem}; start one with: osp worker {system.quote(clean(new_run.target))}{options}")
     return ExitCode.SUCCESS

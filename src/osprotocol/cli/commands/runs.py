@@ -58,6 +58,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 
 _POLL_INTERVAL_S = 0.2
 _MAX_EXCERPT_CHARACTERS = 48
+_MAX_EVENT_DATA_CHARACTERS = 100
 
 RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, whole or shortened.")]
 FailureId = Annotated[
@@ -94,9 +95,9 @@ async def list_runs(
     everything: Annotated[bool, typer.Option("--all", "-a", help="List all runs.")] = False,
 ) -> None:
     """List runs, newest first."""
+    # `chosen` is a dict of arguments for `filter_of`. `cli/registry.py` has filled it from --status, --workflow,
+    # --label and --text.
     if since:
-        # `chosen` is a dict of arguments for `filter_of`. `cli/registry.py` has filled it from --status, --workflow,
-        # --label and --text.
         chosen["started_after"] = parse_past_time(since, "--since")
     chosen.update(ended_filter(failure, ended_since), arguments=arguments)
     async with session.connect() as client:
@@ -138,23 +139,18 @@ def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: boo
         if run.retrying is not None:
             error = short(error_line(run.retrying.error.type, run.retrying.error.message))
             progress = f"{progress} {error}; {next_try_of(run, real_now())}".strip()
-        cells = run.id, run.workflow, state_text(run), progress, format_when(run.created_at)
-        # Multiplying a list by a boolean keeps or drops the optional cell.
-        return (
-            *cells,
-            *[custom_title(run)] * has_titles,
-            *[short(run.excerpt or "", _MAX_EXCERPT_CHARACTERS)] * has_excerpts,
-        )
+        cells = [run.id, run.workflow, state_text(run), progress, format_when(run.created_at)]
+        if has_titles:
+            cells.append(custom_title(run))
+        if has_excerpts:
+            cells.append(short(run.excerpt or "", _MAX_EXCERPT_CHARACTERS))
+        return tuple(cells)
 
-    columns = (
-        "RUN",
-        "WORKFLOW",
-        "STATUS",
-        "PROGRESS",
-        "CREATED",
-        *(["TITLE"] * has_titles),
-        *(["ARGUMENTS"] * has_excerpts),
-    )
+    columns = ["RUN", "WORKFLOW", "STATUS", "PROGRESS", "CREATED"]
+    if has_titles:
+        columns.append("TITLE")
+    if has_excerpts:
+        columns.append("ARGUMENTS")
     session.write_list(runs, columns, row, "no runs")
 
 
@@ -230,17 +226,15 @@ async def show(
             return
         engine = engine_of(client)
         if value is not None:
-            full_value = await _full_value(engine, execution, value)
-            write(to_json(full_value)) if session.json else write_value(full_value)
+            _write_full_value(session, await _full_value(engine, execution, value))
             return
         run = execution.snapshot
+        is_completed = run.status is RunStatus.COMPLETED
         # `execution.steps` also loads results of up to 1 MiB, as JSON needs. `engine.steps` returns only their
         # previews.
         steps = await (execution.steps() if session.json else engine.steps(execution.id))
         run_input, large_input, chapter_text = await _chapter_input(engine, run)
-        result, large_result = (
-            await _shown_result(session, execution) if run.status is RunStatus.COMPLETED else (None, None)
-        )
+        result, large_result = await _shown_result(session, execution) if is_completed else (None, None)
         if session.json:
             children = (await client.runs(parent=run.id, limit=limits.PAGE_SIZE)).items
             records_by_field: dict[str, Sequence[Wire]] = {
@@ -248,7 +242,7 @@ async def show(
                 "steps": steps,
                 "children": children,
             }
-            list_fields = {name: [item.to_wire() for item in items] for name, items in records_by_field.items()}
+            list_fields = {name: [record.to_wire() for record in records] for name, records in records_by_field.items()}
             large_value_fields = {
                 "inputLarge": large_input and large_input.to_wire(),
                 "large": large_result and large_result.to_wire(),
@@ -257,17 +251,36 @@ async def show(
             return
         requests = execution.requests
         started_runs = await read_started_runs(engine, run, steps)
-    shown = ShownRun(run, run_input, large_input, chapter_text, requests, steps, started_runs, result, large_result)
+    shown = ShownRun(
+        run=run,
+        input=run_input,
+        large_input=large_input,
+        chapter=chapter_text,
+        requests=requests,
+        steps=steps,
+        started=started_runs,
+        result=result,
+        large_result=large_result,
+    )
     write_run(shown, is_brief=is_stdout_terminal() and not everything)
 
 
 async def _show_request(session: Session, execution: Execution[Any], request: Request, value_name: str | None) -> None:
     """Print a request, or only its full answer if ``--value`` gives a `value_name`."""
     if value_name is not None:
-        answer = await _full_answer(execution, request, value_name)
-        write(to_json(answer)) if session.json else write_value(answer)
+        _write_full_value(session, await _full_answer(execution, request, value_name))
+    elif session.json:
+        write(to_json(request))
     else:
-        write(to_json(request)) if session.json else write_request(request)
+        write_request(request)
+
+
+def _write_full_value(session: Session, value: Any) -> None:
+    """Print the value that ``--value`` names."""
+    if session.json:
+        write(to_json(value))
+    else:
+        write_value(value)
 
 
 async def _shown_result(session: Session, execution: Execution[Any]) -> tuple[Any, LargeValue | None]:
@@ -300,8 +313,8 @@ async def _chapter_input(engine: Engine, run: RunSnapshot) -> tuple[Any, LargeVa
     The reference is None for a small input, and the description is None for the first chapter. All three are None if
     the chapter's first event, which holds the input, cannot be found.
     """
-    # `chapter_event` is the number of the chapter's first event. Read one event after the number before it.
-    first_events = await engine.read_events(run.id, run.chapter_event - 1, 1)
+    # `chapter_event` is the number of the chapter's first event.
+    first_events = await engine.read_events(run.id, after=run.chapter_event - 1, limit=1)
     if not first_events:
         return None, None, None
     # `whole` replaces a preview with the value, if that has at most 1 MiB.
@@ -342,7 +355,8 @@ async def logs(
 ) -> None:
     """Print the log of a run. With --follow, also the text that running steps send."""
     async with session.connect() as client, AsyncExitStack() as stack:
-        execution, live_text = await client.get(run), LiveText()
+        execution = await client.get(run)
+        live_text = LiveText()
         follow_task = None
         if follow and not session.json and not execution.status.is_final:
             # This task prints the text that running steps stream, while the loop below polls the log.
@@ -387,11 +401,13 @@ async def events(
 ) -> None:
     """Print the events of a run, or of all runs."""
     async with session.connect() as client:
-        engine, run_id = engine_of(client), None if run is None else (await client.get(run)).id
+        engine = engine_of(client)
+        run_id = None if run is None else (await client.get(run)).id
         if follow:
             async for event in engine.events(run_id, after):
                 await _write_event(session, engine, event, with_run=run is None)
-        while not follow and (page := await engine.read_events(run_id, after, limits.PAGE_SIZE)):
+            return
+        while page := await engine.read_events(run_id, after, limits.PAGE_SIZE):
             for event in page:
                 await _write_event(session, engine, event, with_run=run is None)
             # A `number` orders the events of one run, and a `cursor` those of all runs.
@@ -403,10 +419,10 @@ async def _write_event(session: Session, engine: Engine, event: Event, *, with_r
     if session.json:
         write(to_json(await engine.whole(event)))
         return
-    data = "" if event.data is None else short(to_json(event.data), 100)
-    cells = [event.run_id] if with_run else []
-    cells += [f"{event.cursor if with_run else event.number}", instant(event.at), event.type]
-    cells += [event.key or "", event.name or "", event.status.value if event.status else "", data]
+    data = "" if event.data is None else short(to_json(event.data), _MAX_EVENT_DATA_CHARACTERS)
+    cells = [event.run_id, str(event.cursor)] if with_run else [str(event.number)]
+    status = event.status.value if event.status else ""
+    cells += [instant(event.at), event.type, event.key or "", event.name or "", status, data]
     if is_stdout_terminal():
         write("  ".join(clean(cell) for cell in cells if cell))
     else:

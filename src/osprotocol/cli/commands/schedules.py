@@ -105,11 +105,13 @@ async def schedule_add(
         schedule = await client.schedule(name, rule, run, zone=zone, overlap=overlap.lower(), by=by)  # type: ignore[arg-type]
         live_workers = [worker for worker in await client.workers() if worker.status == "alive"]
     session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next_run_text(schedule.info)}")
-    # Suggest a worker if no live one serves the queue or, without --queue, has the workflow.
-    if not session.json and not any(
-        queue in worker.queues if queue else workflow.name in worker.workflows for worker in live_workers
-    ):
-        options = "" if (queue or workflow.queue) == DEFAULT_QUEUE else f" --queue {queue or workflow.queue}"
+    if queue:
+        has_worker = any(queue in worker.queues for worker in live_workers)
+    else:
+        has_worker = any(workflow.name in worker.workflows for worker in live_workers)
+    if not has_worker and not session.json:
+        queue_of_runs = queue or workflow.queue
+        options = "" if queue_of_runs == DEFAULT_QUEUE else f" --queue {queue_of_runs}"
         say(f"to start and execute its runs, start a worker: osp worker {system.quote(clean(target))}{options}")
 
 
@@ -133,11 +135,9 @@ def _next_run_text(info: ScheduleInfo) -> str:
     """Return when the schedule starts its next run, as the end of the sentence "NAME starts WORKFLOW ..."."""
     if info.paused_at:
         return "when it is resumed"
-    return (
-        f"next at {info.next_ticks[0].astimezone(zone_for_display(info.zone)):{_TIME_FORMAT}}"
-        if info.next_ticks
-        else "never"
-    )
+    if not info.next_ticks:
+        return "never"
+    return f"next at {info.next_ticks[0].astimezone(zone_for_display(info.zone)):{_TIME_FORMAT}}"
 
 
 @command("show", schedules)
@@ -269,8 +269,9 @@ async def schedule_backfill(
     """
     async with _startable_schedule(session, name, target, f"backfill {name} ...") as schedule:
         zone = zone_named(schedule.info.zone)
-        # `parse_past_time` reads a duration as that long ago, so "0s" is now.
-        start_at, end_at = parse_past_time(start, "--from", zone), parse_past_time(end or "0s", "--to", zone)
+        start_at = parse_past_time(start, "--from", zone)
+        # A duration means that long ago, so "0s" is now.
+        end_at = parse_past_time(end or "0s", "--to", zone)
         run_ids = await schedule.backfill(start_at, end_at, by=by)
     if session.json:
         write(to_json(RunIds(run_ids=tuple(run_ids))))

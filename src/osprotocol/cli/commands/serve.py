@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import sys
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 from urllib.parse import quote
 
 import typer
@@ -135,7 +135,8 @@ async def serve(
         raise CommandError(
             f"{session.redacted_address!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
         )
-    grace_s, retention = parse_duration(grace, "--grace").total_seconds(), read_keep(keep)
+    grace_s = parse_duration(grace, "--grace").total_seconds()
+    retention = read_keep(keep)
     targets = targets_or_project(targets)
     # With --reload, this process only watches the source files. It runs the same command line in a child process, for
     # which `is_supervised` is true.
@@ -147,7 +148,6 @@ async def serve(
     # This imports the targets. The result has the names of the workflows to execute, or is None for all.
     selected = load_selection(targets)
     served = worker_scope(targets, selected, queue)
-    worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     path = session.database()
     if path is not None and not path.exists():
         from osprotocol.server.start_checks import check_host_without_users
@@ -157,12 +157,26 @@ async def serve(
         check_host_without_users(settings, path)
     _log_to_stderr(requests=access_log)
     with Interrupts(grace_s) as interrupts:
-        async with session.connect(worker=bool(targets), create=True, queues=served.queues, **worker_options) as client:
+        async with session.connect(
+            worker=bool(targets),
+            create=True,
+            queues=served.queues,
+            concurrency=concurrency,
+            grace=grace_s,
+            selected=selected,
+        ) as client:
             # Some workflows are in queues that this worker does not serve.
             if served.unserved_queues and not session.json:
                 say(served.notice)
             await _serve(
-                session, client, services_of(client), settings, served.workflows, interrupts, retention, log_format
+                session,
+                client,
+                services_of(client),
+                settings,
+                workflow_names=served.workflows,
+                interrupts=interrupts,
+                retention=retention,
+                log_format=log_format,
             )
     return 0
 

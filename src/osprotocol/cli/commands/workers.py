@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import gc
 import logging
+from collections.abc import Collection
 from contextlib import AbstractContextManager, aclosing, nullcontext
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, TypedDict
 
 import typer
 
@@ -52,6 +53,25 @@ Concurrency = Annotated[int, typer.Option("--concurrency", "-c", min=1, help=_CO
 _GRACE_HELP = "Time that running steps have to finish when osp stops."
 Grace = Annotated[str, typer.Option("--grace", metavar="DURATION", help=_GRACE_HELP)]
 DEFAULT_GRACE = f"{limits.SHUTDOWN_GRACE_MS // 1_000}s"
+_DEFAULT_CONCURRENCY = 100
+
+
+class _WorkerSettings(TypedDict, total=False):
+    """The arguments of `connect_hooked` (in `connect.py`) that depend on whether the worker has a Celery bridge.
+
+    Attributes:
+        concurrency: how many runs execute at the same time.
+        selected: the names of the workflows to execute; None for all that were imported.
+        threads: the number of threads for steps.
+        declared: the queues that are valid although no workflow names them.
+        rotates_queues: whether the queues take turns, regardless of which has the oldest run.
+    """
+
+    concurrency: int
+    selected: frozenset[str] | None
+    threads: int
+    declared: Collection[str]
+    rotates_queues: bool
 
 
 @command("worker", kind=ConfigurableCommand)
@@ -63,7 +83,10 @@ async def worker(
     concurrency: Annotated[
         int | None,
         typer.Option(
-            "--concurrency", "-c", min=1, help=f"{_CONCURRENCY_HELP} Default: 100. With --celery: the pool's size."
+            "--concurrency",
+            "-c",
+            min=1,
+            help=f"{_CONCURRENCY_HELP} Default: {_DEFAULT_CONCURRENCY}. With --celery: the pool's size.",
         ),
     ] = None,
     grace: Annotated[
@@ -101,7 +124,8 @@ async def worker(
         raise _no_targets_error()
     if grace is None:
         grace = CELERY_GRACE if celery else DEFAULT_GRACE
-    grace_s, retention = parse_duration(grace, "--grace").total_seconds(), read_keep(keep)
+    grace_s = parse_duration(grace, "--grace").total_seconds()
+    retention = read_keep(keep)
     # With --reload, this process only watches the source files. It runs the same command line in a child process, for
     # which `is_supervised` is true.
     if reload and not is_supervised():
@@ -110,20 +134,25 @@ async def worker(
     use_single_malloc_arena()
     # Start answering health probes first, because importing the targets can take a long time.
     with _health_server(health) as health_server:
-        connect_options: dict[str, Any] = {"concurrency": concurrency or 100, "grace": grace_s, "recycle": recycle}
+        # Either branch imports the targets.
         if celery:
             bridge, served = await start_bridge(session, celery, targets, queue, concurrency, recycle)
             # --concurrency has set the size of Celery's pool. One thread waits for each running Celery task, and the
-            # default of 100 runs comes on top.
-            connect_options |= {"concurrency": 100 + bridge.pool_size, "threads": bridge.pool_size}
-            # The `declared` queues need no workflow that names them. With `rotates_queues`, the queues take turns,
-            # regardless of which has the oldest run.
-            connect_options |= {"declared": bridge.queues, "rotates_queues": True}
+            # default number of runs comes on top.
+            settings = _WorkerSettings(
+                concurrency=_DEFAULT_CONCURRENCY + bridge.pool_size,
+                threads=bridge.pool_size,
+                declared=bridge.queues,
+                rotates_queues=True,
+            )
         else:
-            # This imports the targets. The result has the names of the workflows to execute, or is None for all.
-            connect_options["selected"] = load_selection(targets)
-            bridge, served = None, worker_scope(targets, connect_options["selected"], queue)
-            _check_served(served, recycle)
+            bridge = None
+            selected = load_selection(targets)
+            served = worker_scope(targets, selected, queue)
+            _require_workflows(served)
+            show_warnings()
+            _warn_of_useless_recycle(recycle)
+            settings = _WorkerSettings(concurrency=concurrency or _DEFAULT_CONCURRENCY, selected=selected)
         if process_exit.is_ours:
             # Hide the imported modules from the garbage collector, which would otherwise scan them all about every
             # thousand runs.
@@ -133,7 +162,9 @@ async def worker(
                 # The bridge is entered first so that it closes last: running steps need Celery's process during the
                 # grace period.
                 nullcontext() if bridge is None else aclosing(bridge),
-                session.connect(worker=True, create=True, queues=served.queues, **connect_options) as client,
+                session.connect(
+                    worker=True, create=True, queues=served.queues, grace=grace_s, recycle=recycle, **settings
+                ) as client,
                 pruning(client, retention),
             ):
                 if health_server is not None:
@@ -164,12 +195,15 @@ def _no_targets_error() -> CommandError:
     return CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
 
 
-def _check_served(served: WorkerScope, recycle: int | None) -> None:
-    """Reject a worker that would execute nothing, turn on log output, and warn if ``--recycle`` has no effect."""
+def _require_workflows(served: WorkerScope) -> None:
+    """Reject a worker that would execute nothing."""
     if not served.workflows:
         queues = ",".join(sorted(known_queues()))
         raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
-    show_warnings()
+
+
+def _warn_of_useless_recycle(recycle: int | None) -> None:
+    """Log a warning if ``--recycle`` is given, but no step executes in a process of its own."""
     if recycle is not None and not has_process_steps():
         logging.getLogger("osprotocol").warning(
             "--recycle affects only tasks and steps with process=True, and the targets declare none"
@@ -189,7 +223,9 @@ def _announce(session: Session, served: WorkerScope, health_url: str | None, cel
     """Print what the worker executes, its database, and where it answers health probes."""
     if session.json:
         fields = {"workflows": served.workflows, "database": session.location}
-        write(to_json(fields | ({} if health_url is None else {"health": health_url})))
+        if health_url is not None:
+            fields["health"] = health_url
+        write(to_json(fields))
         return
     names = ", ".join(served.workflows)
     if celery_app:

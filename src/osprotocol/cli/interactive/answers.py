@@ -30,6 +30,8 @@ from osprotocol.errors import InvalidValueError, OSProtocolError
 from osprotocol.protocol.request import Request
 
 _DETAILED_ANSWER_KEYS = frozenset(("prompt", "approve", "answer", "reason", "by"))
+_OPENS_JSON = re.compile(r"\s*(\{|\[\s*($|[\"{\[]))")
+"""Matches ``{``, or a ``[`` that ends the line or precedes a string, object or list; not ``[draft] text``."""
 _VOTE_BY_WORD = {
     **dict.fromkeys(("approve", "approved", "yes", "y", "true"), True),
     **dict.fromkeys(("reject", "rejected", "no", "n", "false"), False),
@@ -95,16 +97,15 @@ class Answers:
         attention requests, which the engine opens: one about the undo of a saga, and one about a rejected approval
         whose verdict the code never read.
         """
-        prompt, is_answered = request.prompt.lower(), (request.id, request.revision) in self._answered_revisions
+        prompt = request.prompt.lower()
+        has_got_reusable_answer = (request.id, request.revision) in self._answered_revisions
         is_unread_rejection = is_about_rejection(request.kind, request.payload)
         for answer in self._answers:
             if is_unread_rejection and answer.value != "retry":
                 continue  # This request quotes the approval's prompt, so the approval's answer would match.
-            if (
-                answer.prompt is not None
-                and answer.prompt.lower() in prompt
-                and not (answer.is_reusable and is_answered)
-            ):
+            if answer.is_reusable and has_got_reusable_answer:
+                continue
+            if answer.prompt is not None and answer.prompt.lower() in prompt:
                 return answer
         if is_about_undo(request.kind, request.payload) or is_unread_rejection:
             return None  # An answer meant for the next input must not skip an undo or override a rejection.
@@ -117,9 +118,10 @@ async def _respond(request: Request, answer: _Answer) -> Request:
     if request.kind == "approval" or (answer.is_vote and is_interrupt(request)):
         vote = _VOTE_BY_WORD.get(answer.value.lower()) if isinstance(answer.value, str) else answer.value
         if not isinstance(vote, bool):
-            raise CommandError(f"the answer to approval {short(request.prompt)!r} must be approve or reject, not "
-                               f"{short(to_json(answer.value))}", "answers")  # fmt: skip
-        return await (request.approve if vote else request.reject)(answer.reason, by=answer.by)
+            problem = f"must be approve or reject, not {short(to_json(answer.value))}"
+            raise CommandError(f"the answer to approval {short(request.prompt)!r} {problem}", "answers")
+        submit = request.approve if vote else request.reject
+        return await submit(answer.reason, by=answer.by)
     value = answer.value
     if isinstance(value, str):
         value = parse_value(value, request.schema_ or {}, "answer")
@@ -140,10 +142,10 @@ def _parse_file(text: str, path: Path) -> list[_Answer]:
                 raise CommandError(f"--answers: {path}: {error}", "answers") from None
     if isinstance(document, list):
         return [_parse_answer(entry) for entry in document]
-    if isinstance(document, dict) and not _is_detailed(document):
-        return [_answer_for_prompt(prompt, value) for prompt, value in document.items()]
     if _is_detailed(document):
         return [_parse_answer(document)]
+    if isinstance(document, dict):
+        return [_answer_for_prompt(prompt, value) for prompt, value in document.items()]
     return [_parse_answer(_parse_line(line)) for line in lines]
 
 
@@ -156,7 +158,9 @@ def _is_meant_as_document(lines: list[str], path: Path) -> bool:
     """
     if is_json_file(path.name):
         return not all(map(_is_json, lines))
-    return len(lines) == 1 or (bool(re.match(r"\s*(\{|\[\s*($|[\"{\[]))", lines[0])) and not _is_json(lines[0]))
+    if len(lines) == 1:
+        return True
+    return _OPENS_JSON.match(lines[0]) is not None and not _is_json(lines[0])
 
 
 def _is_json(line: str) -> bool:
@@ -193,11 +197,14 @@ def _parse_answer(value: Any) -> _Answer:
     for name in ("prompt", "reason", "by"):
         if not isinstance(value.get(name), str | None):
             raise CommandError(f"--answers: {name!r} must be text, not {short(to_json(value[name]))}", "answers")
-    return _Answer(content, value.get("prompt"), value.get("reason"), value.get("by"), is_vote="approve" in value)
+    return _Answer(
+        content, prompt=value.get("prompt"), reason=value.get("reason"), by=value.get("by"), is_vote="approve" in value
+    )
 
 
 def _answer_for_prompt(prompt: str, value: Any) -> _Answer:
     """Return the reusable answer for one entry of a file in the format prompt -> answer."""
     answer = _parse_answer(value)
-    answer.prompt, answer.is_reusable = prompt, True
+    answer.prompt = prompt
+    answer.is_reusable = True
     return answer

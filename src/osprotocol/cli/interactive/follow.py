@@ -5,7 +5,11 @@ Unless the session is connected to a server, this process is also a worker and n
 
 To *leave* a run means to exit while it is unfinished, so that a worker or a later command can continue it. The first
 Ctrl-C asks the user whether to cancel the run or leave it, and this process starts no step while that question is open.
-Other stop signals leave the run without asking.
+Other stop signals leave the run without asking. `Interrupts` (`cli/interrupt.py`) receives the signals, and its
+`is_asking` says whether a signal is such a Ctrl-C. The question ends in one of these ways:
+
+- The user chooses to cancel, or the run ends meanwhile: the command follows the run to its end.
+- The user chooses to leave, or another signal arrives: `_leave` raises `DetachedError`.
 """
 
 from __future__ import annotations
@@ -101,14 +105,15 @@ class Follower:
         Raises:
             DetachedError: the command left the run unfinished.
         """
-        self.interrupts.on_question = lambda: self._hold_steps(True)
-        # `first_signal` completes on any stop signal, and `forced_stop` only on a signal that does not prompt the user.
-        # `attending` calls `_handle_request` for each open request and returns the run's final status. `showing` ends
-        # only by raising.
+        self.interrupts.on_question = self._hold_steps
+        # Completes on a signal that allows no question.
         forced_stop = asyncio.create_task(self.interrupts.must_stop.wait())
+        # These two keep the display current. `showing` ends only by raising.
         listening = asyncio.create_task(self._listen())
         showing = asyncio.create_task(self._refresh_loop())
+        # Completes on any stop signal.
         first_signal = asyncio.create_task(self.interrupts.signal_received.wait())
+        # Calls `_handle_request` for each open request, and returns the run's final status.
         attending = asyncio.create_task(self.execution.attend(self._handle_request))
         try:
             await asyncio.wait((attending, showing, first_signal), return_when=asyncio.FIRST_COMPLETED)
@@ -140,7 +145,7 @@ class Follower:
         interrupts = self.interrupts
         # A Ctrl-C that has already been handled must not end this wait.
         signal = interrupts.must_stop if interrupts.signal_received.is_set() else interrupts.signal_received
-        self._hold_steps(False)  # the run may have ended during the question after a Ctrl-C
+        self._release_steps()  # the run may have ended during the question after a Ctrl-C
         interrupted = asyncio.create_task(signal.wait())
         waiting = asyncio.create_task(wait_for_child_rollbacks(engine, self.execution.id))
         try:
@@ -160,7 +165,7 @@ class Follower:
             async for event in self.execution.events(after=self.execution.snapshot.event):
                 self._running_steps.apply(event)
                 if self.interrupts.is_asking and event.type == "run.cancelling":
-                    self._hold_steps(False)  # Someone else cancelled the run, and its cleanup may start child runs.
+                    self._release_steps()  # Someone else cancelled the run, and its cleanup may start child runs.
                 self._wakeup.set()
 
     async def _refresh_loop(self) -> None:
@@ -177,13 +182,18 @@ class Follower:
             run = self.execution.snapshot  # Read it once, because each read queries all waiting child runs.
             await self._print_awaited_messages(run)
             await self._print_pause(run)
-            open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
-            is_waiting = self.execution.status is RunStatus.AWAITING and open_ids
-            if is_waiting and not self.wait and self._unanswered_ids.issuperset(open_ids):
+            if self._waits_only_for_others() and not self.wait:
                 raise DetachedError(ExitCode.UNFINISHED)
             with suppress(TimeoutError):
                 async with asyncio.timeout(_REFRESH_INTERVAL_S):
                     await self._wakeup.wait()
+
+    def _waits_only_for_others(self) -> bool:
+        """Return whether the run waits for requests or messages, none of which this command will answer."""
+        open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
+        if self.execution.status is not RunStatus.AWAITING or not open_ids:
+            return False
+        return open_ids <= self._unanswered_ids
 
     async def _refresh(self) -> None:
         """Show new log lines and the run's state."""
@@ -222,7 +232,9 @@ class Follower:
         # Without an idempotency key, a repeated command finds only interrupted runs. A run that another worker executes
         # is not interrupted when this process exits.
         is_found_again = run.idempotency_key is not None or run.worker is None or is_executed_here(run)
-        return self.hints.continuation(run, repeat="command" if self.is_repeatable and is_found_again else None)
+        if self.is_repeatable and is_found_again:
+            return self.hints.continuation(run, repeat="command")  # advises repeating the same command line
+        return self.hints.continuation(run, repeat=None)
 
     # ------------------------------------------------------------------ answers
 
@@ -232,8 +244,8 @@ class Follower:
             try:
                 request = await self.answers.answer(request)
             except CommandError as error:
-                raise CommandError(f"{error}; run {self.execution.id} is still waiting, answer with: "
-                                   f"{self.hints.answer(request)}", error.code) from None  # fmt: skip
+                advice = f"run {self.execution.id} is still waiting, answer with: {self.hints.answer(request)}"
+                raise CommandError(f"{error}; {advice}", error.code) from None
         if request.status != "open":
             return
         async with self._screen_lock:
@@ -295,11 +307,12 @@ class Follower:
             DetachedError: the command left the run unfinished.
         """
         if self.interrupts.is_asking:
-            self._hold_steps(True)  # in case Ctrl-C came before the run had started
+            self._hold_steps()  # in case Ctrl-C came before the run had started
             ended = asyncio.create_task(self.execution.wait())
             asking = asyncio.create_task(self._ask_whether_to_cancel())
             await asyncio.wait((asking, ended, forced_stop), return_when=asyncio.FIRST_COMPLETED)
-            has_ended, should_cancel = ended.done(), asking.done() and asking.result()
+            has_ended = ended.done()
+            should_cancel = asking.done() and asking.result()
             await cancel_all(asking, ended)
             if has_ended:
                 return
@@ -315,15 +328,21 @@ class Follower:
             say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
         raise DetachedError(self.interrupts.exit_code)
 
-    def _hold_steps(self, is_held: bool) -> None:
-        """Stop the worker of this process from starting steps, or let it start them again.
+    def _hold_steps(self) -> None:
+        """Stop the worker of this process from starting steps, until `_release_steps` is called.
 
         The hold exists only in memory. A stored pause would also reach other workers, but would remain if this process
         were killed.
         """
         if not self.session.is_remote:
             engine: Any = engine_of(self.client)
-            engine.worker.set_interrupted(is_held)
+            engine.worker.set_interrupted(True)
+
+    def _release_steps(self) -> None:
+        """Let the worker of this process start steps again."""
+        if not self.session.is_remote:
+            engine: Any = engine_of(self.client)
+            engine.worker.set_interrupted(False)
 
     async def _hold_text(self) -> str:
         """Return what happens to the run while the question is open."""
@@ -364,4 +383,4 @@ class Follower:
             await self.execution.cancel("cancelled with Ctrl-C")
         except OSProtocolError as error:
             say(clean(error))  # The cancel was vetoed, or the run has ended. A second Ctrl-C still exits.
-        self._hold_steps(False)
+        self._release_steps()

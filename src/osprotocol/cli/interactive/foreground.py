@@ -135,8 +135,8 @@ class Foreground:
             interrupts,
             display,
             hints,
-            self.answers,
-            self.wait,
+            answers=self.answers,
+            wait=self.wait,
             is_repeatable=self.is_repeatable and not self._is_silent,
             log_number=self.shown_log_number_by_run.get(execution.id, 0),
         )
@@ -210,9 +210,9 @@ class Foreground:
         """Print the result or the error of an ended run, and return the exit code."""
         result, error = None, None
         try:
-            # Serialize the result by the workflow's return type, to get plain JSON values. The first item of the tuple
-            # is the JSON text.
-            result = json.loads(self.workflow.output.dump(await execution.result)[0])
+            # Serialize the result by the workflow's return type, to get plain JSON values.
+            result_json, _ = self.workflow.output.dump(await execution.result)
+            result = json.loads(result_json)
         except OSProtocolError as caught:
             error = caught
         if self.session.json:

@@ -58,12 +58,15 @@ async def ask_value(
     if plain.get("type") == "object" and plain.get("properties"):
         say(f"{clean(prompt)}")
         return await ask_missing_fields(terminal, {}, plain, root)
-    json_type, hint = plain.get("type"), _hint(plain, plain.get("type"))
-    question = f"{clean(prompt, lines=True)}{f' ({clean(hint)})' if hint else ''}: "
+    json_type = plain.get("type")
+    question = clean(prompt, lines=True)
+    if hint := _hint(plain, json_type):
+        question += f" ({clean(hint)})"
     # The validator gets no root schema, so copy the definitions that ``$ref`` may point to.
     full_schema = {**schema, "$defs": root.get("$defs", {})} if isinstance(schema, Mapping) else schema
-    words = _YES_OR_NO | _BOOLEANS if json_type == "boolean" else words
-    while (text := await terminal.ask(question)) is not None:
+    if json_type == "boolean":
+        words = _YES_OR_NO | _BOOLEANS
+    while (text := await terminal.ask(f"{question}: ")) is not None:
         if not text.strip():
             if json_type == "string":
                 say('  type a value, or "" for an empty text')
@@ -87,7 +90,8 @@ async def ask_value(
 
 async def ask_missing_fields(terminal: Terminal, value: dict[str, Any], schema: Schema, root: Any) -> dict[str, Any]:
     """Return the object with its missing required fields, also in nested objects, filled in by prompting for each."""
-    filled, fields = dict(value), schema.get("properties", {})
+    filled = dict(value)
+    fields = schema.get("properties", {})
     for name in schema.get("required", ()):
         if name not in filled:
             filled[name] = await ask_value(terminal, name, fields.get(name, {}), root)
@@ -232,6 +236,7 @@ def _truncated(lines: list[str], request_id: str) -> list[str]:
 
 
 def _plain_lines(payload: Any) -> list[str]:
+    """Return a ``name: value`` line for each field of a payload. A value with several lines is indented below."""
     parts = payload.items() if isinstance(payload, dict) else [("", payload)]
     lines: list[str] = []
     for name, value in parts:
@@ -246,8 +251,8 @@ def _plain_lines(payload: Any) -> list[str]:
 
 async def _ask_approval(terminal: Terminal, request: Request) -> Request:
     """Prompt for a vote, submit it, and return the updated request. If the request has a schema, allow edits first."""
-    # `edited_payload` stays None until the user edits the payload.
-    edited_payload, choices = None, "y/n" if request.schema_ is None else "y/n, or c to change it first"
+    edited_payload = None  # until the user edits the payload
+    choices = "y/n" if request.schema_ is None else "y/n, or c to change it first"
     while (line := await terminal.ask(f"Approve? ({choices}, optionally with a reason): ", fresh=True)) is not None:
         word, _, reason = line.strip().partition(" ")
         if word.lower() == "c" and request.schema_ is not None:
