@@ -48,14 +48,7 @@ class RequestAttendant:
         end_task = start_task(wait_for_end())
         try:
             while not end_task.done():
-                request = next(
-                    (
-                        candidate
-                        for candidate in await self._open_requests()
-                        if _id_and_revision(candidate) not in self._asked
-                    ),
-                    None,
-                )
+                request = await self._next_unasked_request()
                 if request is None:
                     await self._wait_for_update(end_task)
                 else:
@@ -64,6 +57,17 @@ class RequestAttendant:
             return await end_task
         finally:
             await cancel_all(end_task)
+
+    async def _next_unasked_request(self) -> Request | None:
+        """Return the oldest open request whose current revision has not been passed to `ask`, if there is one."""
+        for request in await self._open_requests():
+            if _id_and_revision(request) not in self._asked:
+                return request
+        return None
+
+    async def _is_open(self, request: Request) -> bool:
+        """Return whether a request is still open in the same revision."""
+        return _id_and_revision(request) in map(_id_and_revision, await self._open_requests())
 
     async def _open_requests(self) -> list[Request]:
         """Return the open requests, each bound to a `Responder` for its own run so that `ask` can answer it."""
@@ -86,14 +90,15 @@ class RequestAttendant:
 
     async def _ask_while_open(self, request: Request, end_task: asyncio.Task[RunStatus]) -> None:
         """Call `ask` for one request, and cancel the call if another person answers or the request expires."""
-        prompt, is_withdrawn = Prompt(), False
+        prompt = Prompt()
+        is_withdrawn = False
         ask_task = start_task(self._call_ask(request, prompt))
         try:
             while not ask_task.done() and not is_withdrawn:
-                await self._wait_for_update(*({ask_task} if end_task.done() else {ask_task, end_task}))
-                is_open = not end_task.done() and _id_and_revision(request) in map(
-                    _id_and_revision, await self._open_requests()
-                )
+                # A task that has ended would end every wait at once.
+                unfinished_tasks = {ask_task} if end_task.done() else {ask_task, end_task}
+                await self._wait_for_update(*unfinished_tasks)
+                is_open = not end_task.done() and await self._is_open(request)
                 # If `ask` has closed the request with its own answer, let it finish.
                 is_withdrawn = not is_open and not prompt.is_answered
         finally:

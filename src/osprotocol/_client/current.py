@@ -103,18 +103,21 @@ def prepare(client: object) -> None:
     if before_connect is not None:
         before_connect()
     # Drop the closed clients, so that the tuple does not grow forever.
-    _clients_in_context.set(
-        (
-            *(earlier_client for earlier_client in _clients_in_context.get() if earlier_client in _connected_by_client),
-            client,
-        )
-    )
+    open_clients = [earlier for earlier in _clients_in_context.get() if earlier in _connected_by_client]
+    _clients_in_context.set((*open_clients, client))
 
 
 def register(client: object, engine: Engine, target: Target | None) -> None:
     """Register a client that has connected."""
-    loop_thread_process = asyncio.get_running_loop(), threading.get_ident(), os.getpid()
-    _connected_by_client[client] = ConnectedClient(client, engine, target, *loop_thread_process, copy_context())
+    _connected_by_client[client] = ConnectedClient(
+        client=client,
+        engine=engine,
+        target=target,
+        loop=asyncio.get_running_loop(),
+        thread=threading.get_ident(),
+        process=os.getpid(),
+        variables=copy_context(),
+    )
 
 
 def unregister(client: object) -> None:
@@ -129,9 +132,9 @@ def connected() -> ConnectedClient | None:
     process.
     """
     connected_by_client = _connected_by_client.copy()  # another thread may connect or close meanwhile
-    clients = [client for client in _clients_in_context.get() if client in connected_by_client] or list(
-        connected_by_client
-    )
+    clients = [client for client in _clients_in_context.get() if client in connected_by_client]
+    if not clients:
+        clients = list(connected_by_client)
     return connected_by_client[clients[-1]] if clients else None
 
 

@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 @_compat.methods_moved_from("osprotocol.execution", "Execution")
 class ExecutionRequests:
-    """A base class of `Execution`, which implements `_responder` and `_gates` for its run."""
+    """A base class of `Execution`. That subclass overrides `_responder` and `_gates` for its run."""
 
     @property
     def _responder(self) -> Responder:
@@ -258,8 +258,8 @@ class ExecutionRequests:
             InvalidTransitionError: the run has ended.
         """
         check_prompt(message, "message of wait_for_approval")
-        shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
-        decides = approval_config(
+        payload_json = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
+        merged_config = approval_config(
             config,
             "wait_for_approval",
             approvers=approvers,
@@ -271,7 +271,7 @@ class ExecutionRequests:
             escalate_to=escalate_to,
             timeout=timeout,
         )
-        return await self._gates.approval(message, decides, payload, shown, edit, on_reject)
+        return await self._gates.approval(message, merged_config, payload, payload_json, edit, on_reject)
 
     @overload
     async def wait_for_input(self, prompt: str, *, timeout: float | timedelta | None = None) -> str: ...

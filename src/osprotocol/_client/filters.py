@@ -36,7 +36,9 @@ def filter_of(
     Raises:
         InvalidOptionError: an argument is not valid.
     """
-    requested: Sequence[RunStatus | str] = () if status is None else ((status,) if isinstance(status, str) else status)
+    if status is None:
+        status = ()
+    requested: Sequence[RunStatus | str] = (status,) if isinstance(status, str) else status
     try:
         statuses = tuple(RunStatus(each) for each in requested)
     except ValueError as error:

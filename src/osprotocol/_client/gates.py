@@ -70,10 +70,20 @@ class Gates:
             on_reject: what a rejection does to the run.
         """
         check_config(config)
-        editable, prompt = None if edit is None else Editable(edit, payload_json, payload), message
+        editable = None if edit is None else Editable(edit, payload_json, payload)
+        prompt = message
         while True:
             # The engine fills in the run's key (0), and a gate has no epoch and no position.
-            command = approval_request(0, None, None, prompt, config, payload_json, on_reject, editable)
+            command = approval_request(
+                key=0,
+                epoch=None,
+                position=None,
+                message=prompt,
+                config=config,
+                payload=payload_json,
+                on_reject=on_reject,
+                editable=editable,
+            )
             closed_request = await self._open_and_wait(command)
             approval = approval_of(closed_request)
             if editable is None or not approval.approved:
@@ -92,22 +102,26 @@ class Gates:
         check_prompt(prompt, "prompt of wait_for_input")
         answer_codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
         timeout_ms = parse_duration_ms(timeout, "wait_for_input.timeout", least=1)
-        command = input_request(0, None, None, prompt, answer_codec, timeout_ms)
+        shown_prompt = prompt
         while True:
+            # The engine fills in the run's key (0), and a gate has no epoch and no position.
+            command = input_request(
+                key=0, epoch=None, position=None, prompt=shown_prompt, answer=answer_codec, timeout_ms=timeout_ms
+            )
             closed_request = await self._open_and_wait(command)
             if closed_request.status == "expired":
                 raise InputExpiredError(self._latest().run_id, prompt, timeout_ms)
-            answer_json = (
-                encode(closed_request.answer) + closed_request._gate_type_metadata
-                if closed_request.large is None
-                else await self._read(closed_request.large.digest)
-            )
+            answer_json: str | bytes
+            if closed_request.large is None:
+                answer_json = encode(closed_request.answer) + closed_request._gate_type_metadata
+            else:
+                answer_json = await self._read(closed_request.large.digest)
             try:
                 return answer_codec.load(answer_json)
             except InvalidValueError as error:
                 # The answer fits the schema but not the Python type. Ask again, and say why.
                 problems = "; ".join(f"{path}: {message}" for path, message in error.problems)
-                command = input_request(0, None, None, f"{prompt} ({problems})", answer_codec, timeout_ms)
+                shown_prompt = f"{prompt} ({problems})"
 
     async def _open_and_wait(self, command: c.OpenRequest) -> Request:
         """Open a request, and return it once it has been answered or has expired.

@@ -28,15 +28,22 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
     Labels in `options` take precedence over those of hooks, which take precedence over inherited ones.
     """
     hooks.import_deferred()
-    running_code, stored_labels = running.get(), callback_labels.get()
-    # Call the hooks in application code and in steps, but not in callbacks or workflow code (`OwnCode`). There,
-    # `@around_step` has not restored the context that a hook would read.
-    should_call_hooks = stored_labels is None if running_code is None else not isinstance(running_code, OwnCode)
-    if running_code is not None:
-        stored_labels = (running_code.context if isinstance(running_code, OwnCode) else running_code)._labels
+    running_code = running.get()
+    # Call the hooks in application code and in steps, but not in callbacks or workflow code. There, `@around_step` has
+    # not restored the context that a hook would read.
+    if running_code is None:  # application code, or a callback
+        stored_labels = callback_labels.get()
+        should_call_hooks = stored_labels is None
+    elif isinstance(running_code, OwnCode):  # workflow code
+        stored_labels = running_code.context._labels
+        should_call_hooks = False
+    else:  # a step
+        stored_labels = running_code._labels
+        should_call_hooks = True
     labels = {} if stored_labels is None else RunLabels.parse(stored_labels).inherited
-    for hook in tuple(hooks.start_hooks.values()) if should_call_hooks else ():
-        labels |= _validate_hook_labels(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
+    if should_call_hooks:
+        for hook in tuple(hooks.start_hooks.values()):
+            labels |= _validate_hook_labels(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
     if not labels:
         return options
     inherited_names = tuple(dict.fromkeys((*options.inherited_labels, *labels)))

@@ -3,7 +3,7 @@
 A workflow has only named parameters, but a task accepts exactly the calls that its function accepts, including
 ``*args`` and ``**kwargs``. This subclass of `Parameters` (`parameters.py`) converts between such a call and the stored
 JSON object: `_values` turns a call into fields by name, and `_arguments` turns the fields back into a call. These
-two, `dump` and `schema` override the methods of `Parameters`.
+two, `dump` and `schema` override the methods of `Parameters`, whose `load` and `read` call `_arguments`.
 
 For ``def send(to, *files, retries=3)``, ``send("ann", "a.txt")`` is stored with the fields ``to="ann"``,
 ``files=["a.txt"]`` and ``retries=3``.
@@ -82,15 +82,18 @@ class CallParameters(Parameters):
         values = self._values((args, kwargs))
         if not self._is_decorated:
             values.pop(POSITIONAL_COUNT_FIELD, None)
-            # First try to store the call with its defaults. If a default is in `_omitted_defaults`, or cannot be stored
-            # (a sentinel, say), fall through and store only the given arguments. The worker's code has the defaults.
-            try:
-                if self._omitted_defaults <= values.keys():
+            has_all_omitted_defaults = self._omitted_defaults <= values.keys()  # the caller has passed each of them
+            if has_all_omitted_defaults:
+                try:
+                    # `Parameters.dump` takes the fields as they are, without `_values`, and adds the defaults.
                     return super().dump((), values, report)
-            except InvalidValueError as error:
-                if _rejects_only(error, values):
-                    raise  # the given arguments are at fault, and a second try would find their iterators used up
-        return self._codec.dump(values, report or self._warn)[0]
+                except InvalidValueError as error:
+                    if _rejects_only(error, values):
+                        raise  # the given arguments are at fault, and a second try would find their iterators used up
+                    # A default cannot be stored, as with a sentinel.
+        # Store only the given arguments: the codec adds no defaults. The worker's code has them.
+        data, _ = self._codec.dump(values, report or self._warn)
+        return data
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
         """Bind a call's ``(args, kwargs)`` to the signature, and return the fields to store, without defaults."""
@@ -154,6 +157,7 @@ def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
     """Return whether an error comes from validation, and lists only problems in these arguments."""
     if not isinstance(error.__context__, ValidationError):
         return False
+    # A long list of problems ends in an entry that only counts the rest.
     paths = (path for path, message in error.problems if not _wording.is_problem_count(message))
     # A path such as "$.order.items[0]" begins with the name of its argument.
     return all(re.split(r"[.\[]", path.removeprefix("$."))[0] in names for path in paths)
@@ -162,9 +166,11 @@ def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
 def _must_omit_default(default: Any, *, is_undeclared: bool) -> bool:
     """Return whether a default must be left out of the stored input.
 
-    Old releases only: those up to 0.3.0 could not store such a default, so storing it would change the digests of
-    calls. `is_undeclared` means that the parameter has no declared type.
+    This applies to every call. Releases up to 0.3.0 could not store such a default, so storing it would change the
+    digests of calls. They could not store a lazy text, such as Django's translations, and without a declared type
+    (`is_undeclared`) neither bytes, subclasses of dates and times, nor dicts with integer keys.
     """
+    # `levels_of` yields the default and everything nested in it, one level at a time.
     for part in (part for level, _ in levels_of(default) for part in level):
         cls = type(part)
         # `scalars.name_of` recognizes the classes of numpy and pandas, which those releases could store.

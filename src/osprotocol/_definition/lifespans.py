@@ -53,10 +53,8 @@ def lifespan(function: F, /) -> F:
     if not inspect.isasyncgenfunction(inner) and not inspect.isgeneratorfunction(inner):
         raise WorkflowDefinitionError(f"lifespan {name}", "it must be a function that yields once, while workers run")
     for parameter in parameters_of(function):
-        if parameter.default is parameter.empty and parameter.kind not in (
-            parameter.VAR_POSITIONAL,
-            parameter.VAR_KEYWORD,
-        ):
+        is_variadic = parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+        if parameter.default is parameter.empty and not is_variadic:
             raise WorkflowDefinitionError(f"lifespan {name}", f"it gets no arguments; remove {parameter.name!r}")
     if started_workers:
         text = "lifespan %s is defined while a worker runs, which will not enter it; define it before connecting"

@@ -17,10 +17,10 @@ class ParameterNames:
     """The names of a function's parameters, by kind.
 
     Attributes:
-        `positional`: the parameters that can be passed by position, in order.
-        `keyword_only`: the keyword-only parameters.
-        `var_positional`: the name of ``*args``; "args" if the function has none.
-        `var_keyword`: the name of ``**kwargs``; None if the function has none.
+        positional: the parameters that can be passed by position, in order.
+        keyword_only: the keyword-only parameters.
+        var_positional: the name of ``*args``; "args" if the function has none.
+        var_keyword: the name of ``**kwargs``; None if the function has none.
     """
 
     positional: tuple[str, ...]
@@ -65,11 +65,8 @@ class ParameterNames:
         declared_keywords = {
             name: value for name, value in kwargs.items() if name in self.declared and name not in bound
         }
-        return (
-            bound
-            | declared_keywords
-            | {self.var_keyword or "kwargs": {name: kwargs[name] for name in kwargs if name not in declared_keywords}}
-        )
+        other_keywords = {name: kwargs[name] for name in kwargs if name not in declared_keywords}
+        return bound | declared_keywords | {self.var_keyword or "kwargs": other_keywords}
 
     def covers(self, chosen: Collection[str], name: str) -> bool:
         """Return whether the argument `name` from `bind` belongs to one of the `chosen` parameters.

@@ -28,11 +28,9 @@ def step_result_codec(annotations: Annotations, what: str, is_task_kept: bool | 
     """Return the codec of a step's result. A type that is defined later is resolved on first use."""
     resolved = annotations.resolvable("return")
     make_codec = functools.partial(result_codec, is_step_result=True, is_task_kept=is_task_kept)
-    return (
-        make_codec(resolved["return"], what)
-        if resolved
-        else deferred(lambda: make_codec(annotations.resolve("return", what), what))
-    )
+    if resolved:
+        return make_codec(resolved["return"], what)
+    return deferred(lambda: make_codec(annotations.resolve("return", what), what))
 
 
 def title_template(

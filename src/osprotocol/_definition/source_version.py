@@ -62,7 +62,8 @@ def source_versions_of(
     prefix = f"{version}/" if version else ""  # the digest is still needed: an edit may keep the version
     source_version = prefix + digest_of_source(function, *kinds)
     former = prefix + digest_of_source(function, *kinds, with_installed=True)
-    return source_version, {} if former == source_version else {former: source_version}
+    current_by_former: dict[str | None, str] = {} if former == source_version else {former: source_version}
+    return source_version, current_by_former
 
 
 def limit_key_digest_of(function: Callable[..., Any], key_of: Callable[..., Any] | None, *kinds: type) -> str:
@@ -104,7 +105,9 @@ def _imported_files(module: ModuleType, kinds: tuple[type, ...]) -> set[str]:
     # Find the folder of the top-level package, or the module's own folder if it is in no package.
     depth = (module.__spec__.name if module.__spec__ is not None else module.__name__).count(".")
     is_package = Path(module_file).name == "__init__.py"
-    folder = Path(module_file).parents[max(0, depth - (not is_package))]
+    # For ``shop.orders``, that is 0 folders above the one with ``orders.py``, but 1 above ``orders/__init__.py``.
+    levels_up = depth if is_package else max(0, depth - 1)
+    folder = Path(module_file).parents[levels_up]
     if installed_root(module_file) == module_file:
         return set()  # a single-file module in site-packages, whose neighbors are unrelated projects
     # Inspect known types only: attribute access on other objects may run arbitrary code.

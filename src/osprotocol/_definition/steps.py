@@ -165,7 +165,8 @@ def check_step(function: Callable[..., Any], options: StepOptions) -> None:
 
 def define_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> StepDefinition:
     """Return the definition of a function as a step with these options."""
-    annotations, subject = Annotations(function), f"result of step {options.name!r}"
+    annotations = Annotations(function)
+    subject = f"result of step {options.name!r}"
     codec = options.codec
     result = step_result_codec(annotations, subject, is_task_kept) if codec is None else custom_codec(codec, subject)
     title = None if options.title is None else title_template("step.title", options.title, function, annotations)

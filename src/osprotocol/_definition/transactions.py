@@ -36,8 +36,9 @@ def declare(step: str, source: TransactionSource, *, is_async: bool, other_optio
     Raises:
         InvalidOptionError: the source is unusable, or one of `other_options` is set.
     """
-    for name in (name for name, is_set in other_options.items() if is_set):
-        raise InvalidOptionError(OPTION, f"of {step!r} cannot be combined with {name}=True; remove one of them")
+    for name, is_set in other_options.items():
+        if is_set:
+            raise InvalidOptionError(OPTION, f"of {step!r} cannot be combined with {name}=True; remove one of them")
     check_source(step, source, is_async=is_async)
     source_by_step[step] = source, is_async
 

@@ -33,9 +33,8 @@ def error_from_problem(problem: Any, server_url: str) -> OSProtocolError:
     facts = problem.get("facts")
     if error_class is not None:
         try:
-            error = error_class(
-                *_lists_to_tuples(_accepted_facts(error_class, facts) if isinstance(facts, list) else [])
-            )
+            arguments = _accepted_facts(error_class, facts) if isinstance(facts, list) else []
+            error = error_class(*_lists_to_tuples(arguments))
             # Another release's facts may fit the constructor, and fail only when the message is formatted.
             text = str(error)
         except (TypeError, ValueError, AttributeError, LookupError):
@@ -53,7 +52,8 @@ def error_from_problem(problem: Any, server_url: str) -> OSProtocolError:
 
 def _accepted_facts(error_class: type[OSProtocolError], facts: list[Any]) -> list[Any]:
     """Return as many facts as the constructor takes. A newer server may have appended more."""
-    parameter_kinds = [parameter.kind for parameter in signature(error_class.__init__).parameters.values()][1:]
+    _self, *parameters = signature(error_class.__init__).parameters.values()
+    parameter_kinds = [parameter.kind for parameter in parameters]
     return facts if Parameter.VAR_POSITIONAL in parameter_kinds else facts[: len(parameter_kinds)]
 
 

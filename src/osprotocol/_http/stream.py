@@ -38,7 +38,7 @@ class EventStream:
     """The server-sent events of a whole server. Call `ensure_started` whenever a listener is added.
 
     Args:
-        calls: the transport to the server.
+        transport: sends the requests to the server.
         is_wanted: returns whether anything listens.
         on_message: called with the type (``message`` for an event, or ``log``) and the parsed data of each message.
         on_open: called when events may have been missed, so that listeners query the server: after each connect, and
@@ -47,18 +47,18 @@ class EventStream:
 
     Attributes:
         is_open: whether the stream is connected, so that new events will be delivered.
-        `position`: the cursor of the last event received, or of the server's newest event when listening began.
+        position: the cursor of the last event received, or of the server's newest event when listening began.
     """
 
     def __init__(
         self,
-        calls: Transport,
+        transport: Transport,
         is_wanted: Callable[[], bool],
         on_message: Callable[[str, Any], None],
         on_open: Callable[[], None],
         on_refused: Callable[[], None],
     ) -> None:
-        self._calls = calls
+        self._transport = transport
         self._is_wanted = is_wanted
         self._on_message = on_message
         self._on_open = on_open
@@ -99,7 +99,8 @@ class EventStream:
                 self._errors.report("cannot read live events, trying again", error)
                 self._on_open()  # the server responds, so listeners can poll it
             finally:
-                was_open, self.is_open = self.is_open, False
+                was_open = self.is_open
+                self.is_open = False
             failures = 0 if was_open else failures + 1
             # Warn once per outage.
             if failures == len(_RECONNECT_DELAYS_S):
@@ -110,11 +111,11 @@ class EventStream:
     async def _listen_once(self) -> None:
         """Connect once, and deliver messages until the stream ends or nothing listens any more."""
         if not self._can_resume:
-            newest_page = await self._calls.get("/events", {"newest": "true", "limit": 1}, should_retry=False)
+            newest_page = await self._transport.get("/events", {"newest": "true", "limit": 1}, should_retry=False)
             self.position = int(newest_page["nextCursor"] or 0)
         headers = {"Last-Event-ID": str(self.position)}
-        with self._calls.cancel_scope() as scope:
-            async with self._calls.stream("/events", headers) as messages:
+        with self._transport.cancel_scope() as scope:
+            async with self._transport.stream("/events", headers) as messages:
                 self.is_open = self._can_resume = True
                 self._on_open()
                 idle_check = start_task(self._disconnect_when_idle(scope.cancel))

@@ -51,7 +51,7 @@ def parse_period_bound(text: str, option: str, zone: tzinfo | None, *, is_end: b
         moment = datetime.fromisoformat(text.strip().upper())
         # If the text is only a date, use its midnight, or the following midnight for the end.
         with suppress(ValueError):
-            moment = datetime.combine(date.fromisoformat(text.strip()) + timedelta(days=is_end), time())
+            moment = datetime.combine(date.fromisoformat(text.strip()) + timedelta(days=1 if is_end else 0), time())
         if moment.tzinfo is None and zone is not None:
             moment = moment.replace(tzinfo=zone)
         return moment.astimezone(UTC)
@@ -82,7 +82,8 @@ class _CsvWriter:
     """
 
     def __init__(self, delimiter: str, zone: tzinfo | None) -> None:
-        self._delimiter, self._zone = delimiter, zone
+        self._delimiter = delimiter
+        self._zone = zone
         other_delimiters = "".join(candidate for candidate in DELIMITERS if candidate != delimiter)
         self._formula_in_text = re.compile(rf'(?:\A|[{other_delimiters}\n\t])(?=(?:[^\S\n\t]|")*+[{_FORMULA_SIGNS}])')
         """Matches each place in a text where a cell could begin with a formula, possibly after spaces or quotes."""
@@ -149,9 +150,9 @@ def _json(value: Any) -> str:
 
 
 def _truncate(text: str) -> str:
-    units = text.encode("utf-16-le")
-    return (
-        text
-        if len(units) <= 2 * _MAX_CELL_UNITS
-        else units[: 2 * _MAX_CELL_UNITS].decode("utf-16-le", "ignore") + _TRUNCATION_NOTE
-    )
+    encoded = text.encode("utf-16-le")
+    max_bytes = 2 * _MAX_CELL_UNITS  # a code unit has two bytes
+    if len(encoded) <= max_bytes:
+        return text
+    # "ignore" drops a character that the cut has split.
+    return encoded[:max_bytes].decode("utf-16-le", "ignore") + _TRUNCATION_NOTE

@@ -61,7 +61,8 @@ def ago(moment: datetime | None, now: datetime) -> str:
 
 def count(number: int, singular: str, plural: str | None = None) -> str:
     """Format a number with its noun: ``1 run``, ``1,204 runs``."""
-    return f"{number:,} {singular if number == 1 else plural or singular + 's'}"
+    plural = plural or f"{singular}s"
+    return f"{number:,} {singular if number == 1 else plural}"
 
 
 def listed(names: list[str] | tuple[str, ...], limit: int = 3) -> str:
@@ -76,4 +77,6 @@ def listed(names: list[str] | tuple[str, ...], limit: int = 3) -> str:
 def share(part: int, whole: int) -> str:
     """Format a percentage. It is 0% or 100% only if that is exact, and 0% if `whole` is 0."""
     percent = 100 * part / whole if whole else 0
-    return f"{min(99, max(1, round(percent))) if 0 < part < whole else round(percent)}%"
+    if 0 < part < whole:
+        return f"{min(99, max(1, round(percent)))}%"
+    return f"{round(percent)}%"

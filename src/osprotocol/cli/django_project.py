@@ -74,11 +74,13 @@ def set_up(command: str | None) -> None:
             )
         )
         return
-    if not any(name == APP_NAME or name.startswith(f"{APP_NAME}.") for name in installed_apps) and (
-        command not in _COMMANDS_WITH_TARGETS
-        or not all(find_spec(name.partition(".")[0]) for name in installed_apps)  # a target may still extend the path
-    ):
-        return
+    is_app_installed = any(name == APP_NAME or name.startswith(f"{APP_NAME}.") for name in installed_apps)
+    if not is_app_installed:
+        if command not in _COMMANDS_WITH_TARGETS:
+            return
+        top_level_packages = (name.partition(".")[0] for name in installed_apps)
+        if not all(map(find_spec, top_level_packages)):
+            return  # a target may still extend the path
     _run_imports(django.setup)
     from django.db import connections
 

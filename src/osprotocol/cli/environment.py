@@ -47,12 +47,12 @@ class ConfigurableCommand(TyperCommand):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the command line, which takes precedence over the variables."""
         # Typer uses `default_map` for the options that the command line lacks, and validates those values as usual.
-        ctx.default_map = {
-            option.name: _split_items(value) if option.multiple else value.strip()
-            for variable, option in options_by_variable(self).items()
-            if (value := os.environ.get(variable, "")).strip()
-            and not (variable == "OSP_PORT" and _SERVICE_LINK.fullmatch(value))
-        }
+        ctx.default_map = {}
+        for variable, option in options_by_variable(self).items():
+            value = os.environ.get(variable, "")
+            is_service_link = variable == "OSP_PORT" and _SERVICE_LINK.fullmatch(value)
+            if value.strip() and not is_service_link:
+                ctx.default_map[option.name] = _split_items(value) if option.multiple else value.strip()
         with self._naming_variables_in_errors(ctx):
             return super().parse_args(ctx, args)
 
@@ -72,12 +72,12 @@ class ConfigurableCommand(TyperCommand):
             yield
         except (TyperException, CommandError, OSProtocolError) as error:
             message = error.format_message() if isinstance(error, TyperException) else str(error)
-            notes = [
-                f"{option.opts[0]} is set by {variable}"
-                for variable, option in options_by_variable(self).items()
-                if getattr(context.get_parameter_source(option.name), "name", "") == "DEFAULT_MAP"
-                and re.search(rf"(?<![\w-])({option.opts[0]}|{option.name})(?![\w-])", message)
-            ]
+            notes = []
+            for variable, option in options_by_variable(self).items():
+                flag = option.opts[0]
+                is_from_variable = getattr(context.get_parameter_source(option.name), "name", "") == "DEFAULT_MAP"
+                if is_from_variable and re.search(rf"(?<![\w-])({flag}|{option.name})(?![\w-])", message):
+                    notes.append(f"{flag} is set by {variable}")
             if not notes:
                 raise
             message = f"{message.removesuffix('.')} ({', '.join(notes)})"

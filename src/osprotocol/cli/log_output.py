@@ -35,9 +35,8 @@ def _use_format(context: typer.Context, log_format: LogFormatChoice) -> LogForma
 
     Typer calls this before it processes other options, because the option is eager. Their errors are then JSON too.
     """
-    if (
-        log_format == LogFormatChoice.JSON and context.parent is not None
-    ):  # without a parent, the options are only being parsed
+    # Without a parent, the options are only being parsed.
+    if log_format == LogFormatChoice.JSON and context.parent is not None:
         from osprotocol.cli.json_log import log_as_json
 
         undo = log_as_json()

@@ -26,6 +26,7 @@ from osprotocol.cli.target import target_files
 
 _SUPERVISED_VARIABLE = "_OSP_RELOAD_SUPERVISED"
 """The environment variable that marks a process as the supervisor's child."""
+_MAX_LISTED_FILES = 3
 _POLL_INTERVAL_MS = 200
 """How often the supervisor checks whether the child has exited, while no file changes."""
 
@@ -55,7 +56,8 @@ def supervise(targets: list[str] | None) -> int:
     require_extra("reload", "--reload")
     import watchfiles
 
-    stop, child = threading.Event(), _Child()
+    stop = threading.Event()
+    child = _Child()
 
     for signal_number in STOP_SIGNALS:
         if signal.getsignal(signal_number) is not signal.SIG_IGN:
@@ -73,7 +75,8 @@ def supervise(targets: list[str] | None) -> int:
     # already being watched, so no edit after its start is missed.
     for changed in changes:
         if changed:
-            say(f"{', '.join(sorted({_display_path(Path(path)) for _, path in changed})[:3])} changed; restarting")
+            paths = sorted({_display_path(Path(path)) for _, path in changed})
+            say(f"{', '.join(paths[:_MAX_LISTED_FILES])} changed; restarting")
         if changed or child.process is None:
             child.stop()
             if not stop.is_set():

@@ -76,8 +76,9 @@ async def audit_export(
 
     async with session.connect() as client:
         decisions = counted(await _read_decisions(client, start, end))
-        # The None makes `as_csv` write times in the time zone of this machine.
-        async for chunk in as_csv(decisions, delimiter or ",", None) if format == "csv" else as_ndjson(decisions):
+        # Without a zone, times are in that of this machine.
+        chunks = as_csv(decisions, delimiter or ",", zone=None) if format == "csv" else as_ndjson(decisions)
+        async for chunk in chunks:
             with writing_output():
                 # Write bytes, to bypass the platform's encoding and newline translation.
                 sys.stdout.buffer.write(chunk)
@@ -101,11 +102,9 @@ def _parse_bound(text: str | None, option: str) -> datetime | None:
 
     if text is None:
         return None
-    return (
-        parse_past_time(text, option)
-        if is_duration(text)
-        else parse_period_bound(text, option, None, is_end=option == "--until")
-    )
+    if is_duration(text):
+        return parse_past_time(text, option)
+    return parse_period_bound(text, option, zone=None, is_end=option == "--until")
 
 
 async def _read_decisions(client: Client, since: datetime | None, until: datetime | None) -> AsyncIterator[Decision]:

@@ -89,7 +89,8 @@ async def read_addresses(
     """Parse and validate arguments of the form ``CHANNEL[=ADDRESS][:DELAY]``, and return the addresses.
 
     With ``mail=ann@example.org:10m``, a mail is sent only if the request is still open after ten minutes. If there are
-    any arguments, this also stores the names and kinds of the environment's channels in the database.
+    any arguments, this also stores the names and kinds of the environment's channels in the database. They replace the
+    stored ones, unless the environment has none.
 
     Args:
         services: the services of the database.

@@ -82,8 +82,9 @@ async def prune(
         # Unlike the public `prune`, which returns only a count, this also reports the runs that remain.
         pruned = await client._prune(before, workflow, label or None, started)
     session.write(pruned if pruned.remaining else {"runs": pruned.runs}, f"{pruned.runs} runs deleted")
-    for remaining in () if session.json else pruned.remaining:
-        say(str(remaining))
+    if not session.json:
+        for remaining in pruned.remaining:
+            say(str(remaining))
 
 
 async def _confirm_seconds(session: Session, number: str) -> None:
@@ -116,7 +117,6 @@ async def migrate(
 
     Workers and servers do this when they start, if their role is allowed to.
     """
-    # `is_postgres` means that the database is PostgreSQL.
     if not session.is_postgres:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
     require_postgres()

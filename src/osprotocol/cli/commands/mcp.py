@@ -102,7 +102,8 @@ async def _serve(client: Client, server_url: str | None, input_fd: int, output_f
     def gateway_of(ctx: Any) -> Gateway:
         return gateway
 
-    server, lines = mcp_server(gateway_of), _read_lines(input_fd)
+    server = mcp_server(gateway_of)
+    lines = _read_lines(input_fd)
     output = anyio.wrap_file(os.fdopen(output_fd, "w", encoding="utf-8"))
     # `stdio_server` expects a file as its input, but only iterates over the lines.
     async with stdio_server(lines, output) as (read_stream, write_stream):  # type: ignore[arg-type]
@@ -111,7 +112,8 @@ async def _serve(client: Client, server_url: str | None, input_fd: int, output_f
 
 async def _read_lines(descriptor: int) -> AsyncIterator[str]:
     """Yield the input lines. A daemon thread reads them, because a blocking read cannot be cancelled."""
-    loop, queue = asyncio.get_running_loop(), asyncio.Queue[bytes]()
+    loop = asyncio.get_running_loop()
+    queue = asyncio.Queue[bytes]()
 
     def read() -> None:
         while not loop.is_closed():

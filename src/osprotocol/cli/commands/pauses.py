@@ -30,18 +30,19 @@ def _register_group(kind: PauseKind) -> None:
         async with session.connect() as client:
             info = await set_paused(engine_of(client), kind, name, paused, reason, by)
         session.write(info, f"{kind} {name} {'paused' if paused else 'resumed'}")
-        for warning in () if session.json else info.warnings:
-            say(f"warning: {clean(warning)}")
+        if not session.json:
+            for warning in info.warnings:
+                say(f"warning: {clean(warning)}")
 
     @command("pause", commands)
     async def pause(session: Session, name: Name, reason: Reason = None, by: By = None) -> None:
         """Stop executing its runs. Running steps finish, and new runs wait."""
-        await change(session, name, True, reason, by)
+        await change(session, name, paused=True, reason=reason, by=by)
 
     @command("resume", commands)
     async def resume(session: Session, name: Name, by: By = None) -> None:
         """Execute its runs again."""
-        await change(session, name, False, None, by)
+        await change(session, name, paused=False, reason=None, by=by)
 
 
 _register_group("queue")

@@ -33,30 +33,28 @@ async def queues(session: Session) -> None:
         session.write_list(queue_healths, [*_COLUMNS.split(), "STEP-LIMITS"], _row_with_step_limits, "")
     else:
         session.write_list(queue_healths, _COLUMNS.split(), _row, "no runs or workers yet")
+    if session.json:
+        return
     # This health snapshot has only the queue figures, so it reveals only the incidents that follow from them.
-    for incident in (
-        () if session.json else find_incidents(HealthSnapshot(to_datetime(SystemClock().now()), queue_healths))
-    ):
+    for incident in find_incidents(HealthSnapshot(to_datetime(SystemClock().now()), queue_healths)):
         say(incident_line(incident))
 
 
 def _row(health: QueueHealth) -> tuple[object, ...]:
     """Return the cells of one row, in the order of `_COLUMNS`."""
     return (
-        *(
-            health.workflow,
-            health.queue,
-            health.ready,
-            duration(health.oldest_wait_ms if health.ready else None),
-            health.limited,
-        ),
-        *(
-            health.executing,
-            health.retrying.runs if health.retrying else 0,
-            health.stopped.runs if health.stopped else 0,
-        ),
-        *(", ".join(pause.kind for pause in health.pauses), len(health.workers)),
-        *(health.completed_last_hour + health.failed_last_hour, duration(health.median_ms)),
+        health.workflow,
+        health.queue,
+        health.ready,
+        duration(health.oldest_wait_ms if health.ready else None),
+        health.limited,
+        health.executing,
+        health.retrying.runs if health.retrying else 0,
+        health.stopped.runs if health.stopped else 0,
+        ", ".join(pause.kind for pause in health.pauses),
+        len(health.workers),
+        health.completed_last_hour + health.failed_last_hour,
+        duration(health.median_ms),
     )
 
 
@@ -76,7 +74,8 @@ def incident_line(incident: Incident) -> str:
     The detail is redacted as in a worker's log, because these reports end up in tickets and in the logs of monitors.
     """
     detail = short(redact_text(incident.detail, fully=True), _MAX_DETAIL_CHARACTERS)
-    return f"{clean(incident.summary)}{detail and ': '}{detail}; {clean(incident.remedy)} {incident_label(incident)}"
+    problem = f"{clean(incident.summary)}: {detail}" if detail else clean(incident.summary)
+    return f"{problem}; {clean(incident.remedy)} {incident_label(incident)}"
 
 
 def incident_label(incident: Incident) -> str:

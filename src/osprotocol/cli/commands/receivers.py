@@ -69,7 +69,9 @@ async def receiver_add(
     if (key is None) == (start is None):
         raise CommandError("use --key PATH to send messages, or --start WORKFLOW to start runs")
     # --start is either the name of a workflow, or a target such as flow.py:publish, which is imported to find the name.
-    workflow = load_workflow(start).name if start is not None and (":" in start or start.endswith(".py")) else start
+    workflow = start
+    if start is not None and (":" in start or start.endswith(".py")):
+        workflow = load_workflow(start).name
     secret = "" if sys.stdin is None else read_stdin_line().strip()
     if not secret:
         raise CommandError(f"the secret is missing; pass it on standard input: cat FILE | osp receiver add {name} ...")
@@ -96,8 +98,7 @@ async def _webhooks_path(services: Services) -> str:
 
 def _public_fields(receiver: Receiver) -> dict[str, str | None]:
     """Return a receiver's fields for JSON output, without its secret."""
-    fields = receiver._asdict()
-    return {"name": receiver.name, "scheme": receiver.scheme, "key": fields["key_path"], "workflow": receiver.workflow}
+    return {"name": receiver.name, "scheme": receiver.scheme, "key": receiver.key_path, "workflow": receiver.workflow}
 
 
 def _action_text(receiver: Receiver) -> str:
@@ -110,7 +111,8 @@ def _action_text(receiver: Receiver) -> str:
 async def receiver_list(session: Session) -> None:
     """List receivers, without their secrets."""
     async with session.services(alternative=None) as services:
-        all_receivers, path = await services.receivers.all(), await _webhooks_path(services)
+        all_receivers = await services.receivers.all()
+        path = await _webhooks_path(services)
     if session.json:
         # With --json, `write_list` ignores its last three arguments, which describe the table.
         session.write_list([_public_fields(receiver) for receiver in all_receivers], (), lambda receiver: (), "")

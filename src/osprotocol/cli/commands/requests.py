@@ -232,9 +232,8 @@ async def respond(
         # With "alike", each run also accepts the same edit at its other positions.
         if alike and answer in ("accept", {"action": "accept"}):
             answer = {"action": "accept", "alike": True}
-        await _write_answered_request(
-            session, client, await execution.respond(answer, request_id=open_request.id, by=by, seen=seen)
-        )
+        answered = await execution.respond(answer, request_id=open_request.id, by=by, seen=seen)
+        await _write_answered_request(session, client, answered)
         for similar_request in similar_requests:
             with suppress(RequestClosedError):  # Another person may have answered it in the meantime.
                 await _write_answered_request(session, client, await similar_request.respond(answer, by=by))

@@ -37,18 +37,17 @@ async def retry_here(session: Session, run_id: str, target: str, *, again: bool,
         original = (await client.get(run_id)).snapshot
         unfinished_retry_id = None if again else await _unfinished_retry_id(client, original)
         # The log lines that an unfinished retry has already written are not printed again.
-        old_log_by_run = (
-            {}
-            if unfinished_retry_id is None
-            else {unfinished_retry_id: await last_log_number(await client.get(unfinished_retry_id))}
-        )
+        old_log_by_run = {}
+        if unfinished_retry_id is not None:
+            old_log_by_run[unfinished_retry_id] = await last_log_number(await client.get(unfinished_retry_id))
     _check_retryable(session, original, target)
     workflow = await _workflow_of(session, original, target)
 
     # `Foreground.follow` calls this with its own client, once it has connected.
     async def begin(client: Client) -> Execution[Any]:
         if unfinished_retry_id is not None:
-            execution, saga_warning = await client.get(unfinished_retry_id, workflow), ""
+            execution = await client.get(unfinished_retry_id, workflow)
+            saga_warning = ""
         else:
             source = await client.get(original.id, workflow)
             execution = await source.retry(again=again, by=by)
@@ -97,8 +96,8 @@ async def _workflow_of(session: Session, run: RunSnapshot, target: str) -> Workf
         CommandError: the target does not have the workflow.
     """
     if session.is_remote:
-        # `find_target` returns the workflow and its input schema.
-        candidates = [(await find_target(session, target))[0]]
+        target_workflow, _input_schema = await find_target(session, target)
+        candidates = [target_workflow]
     else:
         # A worker executes every imported workflow, not only those that the target names.
         candidates = [*load_workflows([target]), *known_workflows().values()]

@@ -69,7 +69,8 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
     text = (
         read_stdin(max_bytes=_MAX_FILE_BYTES) if file == "-" else read_file(file, "--each", max_bytes=_MAX_FILE_BYTES)
     )
-    if (count := sum(1 for _ in _NON_BLANK_LINE.finditer(text))) > limits.MANY_STARTS:
+    count = sum(1 for _ in _NON_BLANK_LINE.finditer(text))
+    if count > limits.MANY_STARTS:
         raise LimitExceededError(f"inputs in {file}", count, "MANY_STARTS", limits.MANY_STARTS)
     inputs = []
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):

@@ -23,6 +23,9 @@ def write_request(request: Request) -> None:
     """Print a request's fields, its votes and delegations, and its whole payload. Empty fields are omitted."""
     # `request.large` is set if the answer is a large value, of which only a preview is printed.
     answer = request.answer if request.large is None else preview_of(encode(request.answer).encode())
+    escalation = None
+    if request.escalates_at:
+        escalation = f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"
     write_facts(
         {
             "Request": request.id,
@@ -35,9 +38,7 @@ def write_request(request: Request) -> None:
             "Started by": starters_text(request.started_by),
             "Approvers": ", ".join(request.approvers),
             "Not by": ", ".join(excluded_from(request)),
-            "Later also": f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"
-            if request.escalates_at
-            else None,
+            "Later also": escalation,
             "Needed": request.required_approvals if request.kind == "approval" else None,
             "Channels": ", ".join(request.channels),
             "Asked": instant(request.opened_at),
