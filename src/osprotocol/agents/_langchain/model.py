@@ -45,7 +45,7 @@ from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
 Model = TypeVar("Model", bound=Runnable[Any, Any])
 _OPTIONS_KEY = "_osprotocol"
-"""The key in a durable model's ``__dict__`` that holds its `_Options`."""
+"""The key in a durable model's ``__dict__`` that holds its `_Options`, as a plain tuple: a model can be stored."""
 # How much `content_of` keeps at each end of a conversation, and at each end of a message.
 _END_MESSAGES, _END_CHARACTERS = 2, 2_000
 _is_prompted: ContextVar[bool] = ContextVar("osprotocol_langchain_is_prompted", default=False)
@@ -60,8 +60,7 @@ class _Options(NamedTuple):
 
 
 def _options_of(durable: Any) -> _Options:
-    options: _Options = durable.__dict__[_OPTIONS_KEY]
-    return options
+    return _Options(*durable.__dict__[_OPTIONS_KEY])
 
 
 def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[StepSettings]) -> Model:
@@ -108,14 +107,14 @@ def with_durable_models(value: Any, stream: Stream, settings: StepSettings) -> A
 
 def _durable_copy(model: BaseChatModel, stream: Stream, settings: StepSettings) -> Any:
     """Return a durable copy of a chat model. If the model is durable already, the options are added to its own."""
-    earlier = model.__dict__.get(_OPTIONS_KEY, _Options(stream=False, settings={}))
+    earlier = _options_of(model) if _OPTIONS_KEY in model.__dict__ else _Options(stream=False, settings={})
     model_class: Any = type(model)
     if not isinstance(model, _DurableModelMixin):
         model_class = _durable_subclass(model_class)
     # Move the state of a copy into the subclass, without running the model's constructor and validators.
     durable = object.__new__(model_class)
     BaseChatModel.__setstate__(durable, BaseChatModel.__getstate__(model.model_copy()))
-    durable.__dict__[_OPTIONS_KEY] = _Options(stream or earlier.stream, earlier.settings | settings)
+    durable.__dict__[_OPTIONS_KEY] = (stream or earlier.stream, earlier.settings | settings)
     return durable
 
 
