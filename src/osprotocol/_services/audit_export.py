@@ -139,13 +139,7 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
         for value in (original, request.payload, request.answer)
     )
     question = redact_text(request.prompt, fully=True)
-    if records:
-        votes = [_vote_of_record(record, request.revision) for record in records]
-    else:
-        votes = [_vote_without_record(response) for response in request.responses]
-    # The workflow's code never read the answer, so no vote had an effect.
-    if parse_notice(request.message).is_unused:
-        votes = [vote.model_copy(update={"counted": False}) for vote in votes]
+    votes = _votes_of(request, records)
     digest = request.digest
     if (question, redacted_original, redacted_payload) != (request.prompt, original, request.payload):
         # Something was redacted. Mask the digests too, because they would confirm a guess of the secret.
@@ -171,6 +165,18 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
         digest=digest,
         votes=tuple(votes),
     )
+
+
+def _votes_of(request: Request, records: Sequence[AuditEntry]) -> list[DecisionVote]:
+    """Return the votes on a request: from its vote records, or from its responses if it has no records."""
+    if records:
+        votes = [_vote_of_record(record, request.revision) for record in records]
+    else:
+        votes = [_vote_without_record(response) for response in request.responses]
+    # The workflow's code never read the answer, so no vote had an effect.
+    if parse_notice(request.message).is_unused:
+        votes = [vote.model_copy(update={"counted": False}) for vote in votes]
+    return votes
 
 
 def _vote_of_record(record: AuditEntry, last_revision: int | None) -> DecisionVote:

@@ -271,8 +271,8 @@ class Guards:
                     if new_answer is None or has_skipped_tries:
                         raise
         elif new_answer is not None:
-            if has_skipped_tries and self._try_labels != self._recorded_labels:
-                warn_of_objection(self.tool)
+            if has_skipped_tries:
+                self._warn_if_tries_differ()
             self._store(new_answer, is_failure=self.is_failure(answer))
         if isinstance(error, _NotAgain):
             # The try's arguments have changed. Let it through, so that the journal's own matching decides.
@@ -281,6 +281,11 @@ class Guards:
         if error is not None:
             raise error
         return answer
+
+    def _warn_if_tries_differ(self) -> None:
+        """Warn that a guard objects, if the guards have made other tries than the recorded ones."""
+        if self._try_labels != self._recorded_labels:
+            warn_of_objection(self.tool)
 
     async def _replay_skipped_tries(self, answer: Any) -> bool:
         """Replay the recorded tries that the guards have not made in this pass, and return whether there were any."""

@@ -72,18 +72,26 @@ def _add_leaves(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancesto
         # The value is opaque, part of a cycle or nested too deeply, so only its type is compared.
         leaves[path] = _Summary(f"a {type_name}")
     else:
-        parts = list(parts_of(value))
-        leaves[path] = _Summary(f"a {type_name}" if kind == "record" else f"a {type_name} of {len(parts)}")
-        if len(leaves) + len(parts) > _MAX_LEAVES and is_ordered:
-            leaves[f"{path} (content)"] = f"the digest {arguments_digest((value,), {})}"
-            return
-        inner_ids = (*ancestor_ids, id(value))
-        if kind == "set" or (kind == "sequence" and not is_ordered):
-            members = sorted((part for _, part in parts), key=lambda part: _sort_key(part, inner_ids))
-            parts = list(enumerate(members))
-        for key, part in parts:
-            inner_path = f"{path}.{key}" if kind == "record" else f"{path}[{key!r}]"
-            _add_leaves(leaves, inner_path, part, is_ordered, inner_ids)
+        _add_container(leaves, path, value, kind, is_ordered, ancestor_ids)
+
+
+def _add_container(
+    leaves: Leaves, path: str, value: Any, kind: str, is_ordered: bool, ancestor_ids: tuple[int, ...]
+) -> None:
+    """Add a summary of a sequence, set, mapping or record to `leaves`, and then the leaves of its parts."""
+    type_name = type(value).__name__
+    parts = list(parts_of(value))
+    leaves[path] = _Summary(f"a {type_name}" if kind == "record" else f"a {type_name} of {len(parts)}")
+    if len(leaves) + len(parts) > _MAX_LEAVES and is_ordered:
+        leaves[f"{path} (content)"] = f"the digest {arguments_digest((value,), {})}"
+        return
+    inner_ids = (*ancestor_ids, id(value))
+    if kind == "set" or (kind == "sequence" and not is_ordered):
+        members = sorted((part for _, part in parts), key=lambda part: _sort_key(part, inner_ids))
+        parts = list(enumerate(members))
+    for key, part in parts:
+        inner_path = f"{path}.{key}" if kind == "record" else f"{path}[{key!r}]"
+        _add_leaves(leaves, inner_path, part, is_ordered, inner_ids)
 
 
 def _sort_key(value: Any, ancestor_ids: tuple[int, ...]) -> list[tuple[str, str]]:

@@ -145,8 +145,7 @@ def _report(frame: FrameType | None, action: str, advice: str, *, is_effect: boo
     while frame is not None:
         file, module = frame.f_code.co_filename, str(frame.f_globals.get("__name__"))
         owner = owner_of(file)
-        is_logging = module.partition(".")[0] in _LOGGING_PACKAGES
-        if is_logging or file.startswith(_HARMLESS_PATHS) or file.startswith(_CONVERSION_PATHS):
+        if _is_harmless(file, module):
             return
         if owner == "ours":
             break
@@ -160,6 +159,17 @@ def _report(frame: FrameType | None, action: str, advice: str, *, is_effect: boo
             action = f"calls {module}.{frame.f_code.co_name}()"
         frame = frame.f_back
     if location is not None:
-        reads_value = advice in (_TIME_ADVICE, _RANDOM_ADVICE)
-        consequence = "A replay gets another value" if reads_value else "Every replay does that again"
-        violations.append(f"{location}: workflow code {action}. {consequence}; {advice}.")
+        violations.append(_violation_text(location, action, advice))
+
+
+def _is_harmless(file: str, module: str) -> bool:
+    """Return whether code belongs to logging, imports, asyncio or the conversion of values, where all is allowed."""
+    is_logging = module.partition(".")[0] in _LOGGING_PACKAGES
+    return is_logging or file.startswith(_HARMLESS_PATHS) or file.startswith(_CONVERSION_PATHS)
+
+
+def _violation_text(location: str, action: str, advice: str) -> str:
+    """Return the message that says where workflow code did what, why that harms a replay, and what to do instead."""
+    reads_value = advice in (_TIME_ADVICE, _RANDOM_ADVICE)
+    consequence = "A replay gets another value" if reads_value else "Every replay does that again"
+    return f"{location}: workflow code {action}. {consequence}; {advice}."

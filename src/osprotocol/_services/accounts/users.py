@@ -175,15 +175,16 @@ class Users:
             if disabled is not None:
                 transaction.execute("set_disabled", key, transaction.now if disabled else None)
                 detail["disabled"] = disabled
-            if password_hash is not None or disabled:
-                transaction.execute("close_sessions", key)
-                transaction.execute("close_links", key)
-            if disabled or account is not None:
-                # Leave none of the user's Slack accounts confirmed.
-                set_confirmed(transaction, user.name, (), by=by)
-            has_other_roles = new_roles is not None and new_roles != user.roles
-            if has_other_roles or account is not None:
-                transaction.execute("close_answer_links", key)
+            _revoke_credentials(
+                transaction,
+                key,
+                user,
+                has_new_password=password_hash is not None,
+                has_new_account=account is not None,
+                has_other_roles=new_roles is not None and new_roles != user.roles,
+                is_disabled=bool(disabled),
+                by=by,
+            )
             # This read sees the changes above, and raising rolls them back.
             users = map(user_of_row, transaction.rows("all_users"))
             if keep_an_admin and not any(map(_can_manage_users, users)):
@@ -226,6 +227,28 @@ class Users:
             return load_user(transaction, key)
 
         return await self._database.write(change)
+
+
+def _revoke_credentials(
+    transaction: Transaction,
+    key: int,
+    user: UserInfo,
+    *,
+    has_new_password: bool,
+    has_new_account: bool,
+    has_other_roles: bool,
+    is_disabled: bool,
+    by: str,
+) -> None:
+    """Revoke the sessions, links and Slack confirmations that a change of a user invalidates; see `Users.change`."""
+    if has_new_password or is_disabled:
+        transaction.execute("close_sessions", key)
+        transaction.execute("close_links", key)
+    if is_disabled or has_new_account:
+        # Leave none of the user's Slack accounts confirmed.
+        set_confirmed(transaction, user.name, (), by=by)
+    if has_other_roles or has_new_account:
+        transaction.execute("close_answer_links", key)
 
 
 def load_user(transaction: Transaction, key: int) -> UserInfo:

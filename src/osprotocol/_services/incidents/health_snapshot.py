@@ -7,11 +7,11 @@ console, the metrics and `watch.py` read them often, so the cost must not grow w
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from osprotocol._engine.runs.deadlocks import SlotHolder, all_cycles
 from osprotocol._engine.views.queues import initial_queries, read_queues
@@ -128,14 +128,14 @@ class HealthSnapshot:
         visible = set(workflows)
         return HealthSnapshot(
             self.at,
-            queues=[lane for lane in self.queues if lane.workflow in visible],
+            queues=_facts_about(visible, self.queues),
             workers=[worker for worker in self.workers or () if visible & {*worker.workflows, *worker.child_workflows}],
             served_queues=self.served_queues,
-            schedules=[schedule for schedule in self.schedules if schedule.workflow in visible],
+            schedules=_facts_about(visible, self.schedules),
             deadlocks=[cycle for cycle in self.deadlocks if all(holder.workflow in visible for holder in cycle)],
             jams=[(run, reason) for run, reason in self.jams if run.workflow in visible],
-            silences=[silence for silence in self.silences if silence.workflow in visible],
-            shortages=[shortage for shortage in self.shortages if shortage.workflow in visible],
+            silences=_facts_about(visible, self.silences),
+            shortages=_facts_about(visible, self.shortages),
             losses=[tally for tally in self.losses if tally.subject in visible],
             tallies=[tally for tally in self.tallies if self.workflow_of(tally) in visible],
             receivers=self.receivers,
@@ -144,6 +144,21 @@ class HealthSnapshot:
     def workflow_of(self, tally: Tally) -> str | None:
         """Return the workflow that a tally concerns; None if its subject is a receiver that starts no workflow."""
         return self.receivers.get(tally.subject) if tally.kind in ("refused", "skipped") else tally.subject
+
+
+class _WorkflowFact(Protocol):
+    """A part of a snapshot that is about a single workflow."""
+
+    @property
+    def workflow(self) -> str | None: ...
+
+
+_Fact = TypeVar("_Fact", bound=_WorkflowFact)
+
+
+def _facts_about(workflows: Collection[str], facts: Iterable[_Fact]) -> list[_Fact]:
+    """Return the facts that are about any of `workflows`."""
+    return [fact for fact in facts if fact.workflow in workflows]
 
 
 async def take_health_snapshot(
@@ -196,10 +211,7 @@ def read_health_snapshot(
     # Each live worker appears twice: a `Peer` has what it tells other workers, and a `WorkerInfo` what people see.
     peers = [peer for peer in map(Peer._make, rows("living_workers")) if is_alive(peer.key)]
     workers = [worker for row in rows(*workers_query) if (worker := worker_info(row, now, is_alive)).status == "alive"]
-    # Each worker publishes its jammed runs in the column `accepts` of its row.
-    jam_reason_by_run_id = {
-        run_id: reason for peer in peers for run_id, reason in starved_runs_in(peer.accepts).items()
-    }
+    jam_reason_by_run_id = _jam_reasons(peers)
     # The runs of a blocked worker, like jammed runs, have their own incident and must not also count as silent.
     responsive_ids = {peer.id for peer in peers} - {worker.id for worker in workers if worker.blocked_since}
     roster = Roster(reader.query, now)
@@ -208,11 +220,7 @@ def read_health_snapshot(
         "queues": lambda: read_queues(reader, now, is_alive, workflows),
         "schedules": lambda: all_schedules(reader, now),
         "deadlocks": lambda: all_cycles(reader),
-        "jams": lambda: [
-            (run, jam_reason_by_run_id[run.id])
-            for run in reader.read_all(reader.find, list(jam_reason_by_run_id))
-            if run is not None
-        ],
+        "jams": lambda: _read_jams(reader, jam_reason_by_run_id),
         "silences": lambda: [
             silence
             for silence in read_silent_runs(reader, now, responsive_ids)
@@ -233,6 +241,21 @@ def read_health_snapshot(
         receivers={receiver.name: receiver.workflow for receiver in map(Receiver._make, rows("all_receivers"))},
         **dict(zip(read_by_field, reader.read_all(lambda read: read(), list(read_by_field.values())), strict=True)),
     )
+
+
+def _jam_reasons(peers: Iterable[Peer]) -> dict[str, str]:
+    """Return why each jammed run cannot continue, by run id."""
+    # Each worker publishes its jammed runs in the column `accepts` of its row.
+    return {run_id: reason for peer in peers for run_id, reason in starved_runs_in(peer.accepts).items()}
+
+
+def _read_jams(reader: Reader, reason_by_run_id: Mapping[str, str]) -> list[tuple[RunState, str]]:
+    """Return each jammed run that still exists, with the reason that its worker has published."""
+    return [
+        (run, reason_by_run_id[run.id])
+        for run in reader.read_all(reader.find, list(reason_by_run_id))
+        if run is not None
+    ]
 
 
 def _read_losses(reader: Reader, now: int) -> Iterator[Tally]:

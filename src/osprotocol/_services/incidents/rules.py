@@ -40,6 +40,7 @@ from osprotocol._text.status import (
 )
 from osprotocol.errors import _consequences
 from osprotocol.protocol._queues import QueueHealth, pauses_in
+from osprotocol.protocol.webhook import WebhookInfo
 
 T = TypeVar("T")
 
@@ -253,8 +254,7 @@ def _no_worker_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     def subject_of(lane: QueueHealth) -> str:
         return f"queue {lane.queue}" if is_about_queue(lane) else f"workflow {lane.workflow}"
 
-    waiting = (lane for lane in snapshot.queues if not lane.pauses and (lane.unserved or lane.ready))
-    for subject, lanes in _group_by((lane for lane in waiting if _lacks_worker(lane, snapshot)), subject_of).items():
+    for subject, lanes in _group_by(_lanes_without_worker(snapshot), subject_of).items():
         names = tuple(dict.fromkeys(lane.workflow for lane in lanes))
         runs = sum(max(lane.unserved, _count_ready_runs(lane, snapshot)) for lane in lanes)
         if not runs:
@@ -276,6 +276,12 @@ def _no_worker_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
             workflows=names,
             fails_doctor=any(lane.has_backlog and lane.oldest_wait_ms > _MAX_WAIT_MS for lane in lanes),
         )
+
+
+def _lanes_without_worker(snapshot: HealthSnapshot) -> Iterator[QueueHealth]:
+    """Return the lanes that are not paused and have waiting work, but lack a worker."""
+    waiting = (lane for lane in snapshot.queues if not lane.pauses and (lane.unserved or lane.ready))
+    return (lane for lane in waiting if _lacks_worker(lane, snapshot))
 
 
 def _blocking_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
@@ -608,14 +614,12 @@ def _webhook_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
         is_late = webhook.oldest_at is not None and snapshot.at - webhook.oldest_at > _MAX_DELIVERY_LAG
         # A failed delivery without a next try has been abandoned.
         abandoned = [delivery for delivery in webhook.failed if delivery.next_at is None]
-        is_retrying = len(webhook.failed) > len(abandoned)
-        have_latest_tries_failed = webhook.failing_since is not None
         fails_doctor = True
         if webhook.off_at is not None:
             state = "is off"
             detail = webhook.off_reason or ""
             remedy = f"switch it on with 'osp webhook on {webhook.name}'"
-        elif webhook.failed and (have_latest_tries_failed or (is_late and is_retrying)):
+        elif _is_failing(webhook, abandoned_count=len(abandoned), is_late=is_late):
             state = "is failing"
             detail = webhook.failed[0].problem
             remedy = "check its endpoint; it is tried again"
@@ -645,6 +649,15 @@ def _webhook_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
             detail=detail,
             fails_doctor=fails_doctor,
         )
+
+
+def _is_failing(webhook: WebhookInfo, *, abandoned_count: int, is_late: bool) -> bool:
+    """Return whether a webhook has failed deliveries, and either its latest tries failed or its retries are late."""
+    if not webhook.failed:
+        return False
+    is_retrying = len(webhook.failed) > abandoned_count
+    have_latest_tries_failed = webhook.failing_since is not None
+    return have_latest_tries_failed or (is_late and is_retrying)
 
 
 def _notification_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:

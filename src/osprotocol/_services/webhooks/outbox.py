@@ -147,10 +147,8 @@ def _record_results(
     """
     name, now = webhook.name, transaction.now
     failures, series_since, paused_until = webhook.failures, webhook.failing_since, webhook.next_at
-    delivered = [delivery for delivery, result in results if result.problem is None]
-    for delivery in delivered:
-        transaction.execute("delete_delivery", name, delivery.run, delivery.event)
-    if delivered and series_since is not None:
+    has_delivered = _delete_delivered(transaction, name, results)
+    if has_delivered and series_since is not None:
         # The endpoint has recovered, so retry at once what first failed during the series.
         transaction.execute("hurry_deliveries", name, series_since, now)
         failures, series_since, paused_until = 0, None, 0
@@ -161,7 +159,7 @@ def _record_results(
         if series_since is None:
             # After a success in the same batch, the series starts a microsecond later than this delivery's own failure,
             # so that `predates_series` holds: a rejection while others were accepted is not an outage.
-            series_since = now + 1 if delivered else now
+            series_since = now + 1 if has_delivered else now
         delivery_failing_since = now if delivery.failing_since is None else delivery.failing_since
         predates_series = delivery_failing_since < series_since
         due_at: int | None = now + max(backoff_us(delivery.tries, random), result.wait_us)
@@ -182,6 +180,14 @@ def _record_results(
         transaction.execute("note_failures", name, failures, series_since, paused_until)
         # Delete the abandoned deliveries that have been listed for long enough.
         transaction.execute("forget_deliveries", name, now - WEBHOOK_RETENTION_US)
+
+
+def _delete_delivered(transaction: Transaction, webhook_name: str, results: DeliveryResults) -> bool:
+    """Delete the deliveries that arrived, and return whether there were any."""
+    delivered = [delivery for delivery, result in results if result.problem is None]
+    for delivery in delivered:
+        transaction.execute("delete_delivery", webhook_name, delivery.run, delivery.event)
+    return bool(delivered)
 
 
 def _is_exhausted(failures: int, failing_us: int) -> bool:

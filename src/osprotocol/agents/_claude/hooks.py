@@ -207,13 +207,18 @@ class Hooks:
         # A call that was let through before an interruption keeps its answer, even if the policy has changed.
         if "key" in fields and "answer" in fields and not call.is_for_caller:
             return dict(fields["answer"])
+        return self._output_for_policy(call, hook_input, do_others_wait=bool(other_waiting))
+
+    def _output_for_policy(self, call: TranscriptCall, hook_input: Any, *, do_others_wait: bool) -> dict[str, Any]:
+        """Return the hook's output for a call that nothing has decided yet, according to the policy."""
+        tool = hook_input["tool_name"]
         if self._policy is None:
             return {}
         if tool == _OUTPUT_TOOL and (callable(self._policy) or tool not in self._policy):
             return {}
         match rule_for(self._policy, tool, hook_input["tool_input"]):
             # Commands share a working directory, so a command must not overtake a call that waits for an approval.
-            case Allow() if other_waiting and tool == "Bash" and not call.is_of_subagent:
+            case Allow() if do_others_wait and tool == "Bash" and not call.is_of_subagent:
                 return _hook_output("defer")
             case Allow():
                 # ``allow`` skips Claude's own permission check, so only a rule that names the tool gives it.

@@ -296,18 +296,8 @@ class SessionTranscript(SessionStore):
         open_calls = [call for call in self.calls if call.is_open and call.file == name]
         for entry in entries:
             results = blocks_of(entry, "tool_result")
-            attachment = entry.get("attachment", {})
             for call in open_calls:
-                if attachment.get("type") == "hook_deferred_tool" and attachment.get("toolUseID") == call.id:
-                    call.is_deferred = True
-                if entry.get("type") == FOR_CALLER and entry.get("id") == call.id:
-                    call.is_for_caller = True
-                result = next((block for block in results if block["tool_use_id"] == call.id), None)
-                call.is_open = result is None and not is_prompt(entry)
-                if result is not None:
-                    call.outcome = "error" if result.get("is_error") else "result"
-                    # Two calls may have the same id, and each result closes only one.
-                    results.remove(result)
+                _update_open_call(call, entry, results)
             uses = enumerate(blocks_of(entry, "tool_use"))
             new_calls = [
                 TranscriptCall(name, entry["uuid"], index, use["id"], use["name"], use["input"]) for index, use in uses
@@ -450,3 +440,18 @@ class SessionTranscript(SessionStore):
             with suppress(NotImplementedError):
                 names.update(await self._user_store.list_subkeys(self._key(key)))
         return sorted(names)
+
+
+def _update_open_call(call: TranscriptCall, entry: Any, results: list[Any]) -> None:
+    """Note what an entry says about an open call. `results` has the entry's unused results, and loses the call's."""
+    attachment = entry.get("attachment", {})
+    if attachment.get("type") == "hook_deferred_tool" and attachment.get("toolUseID") == call.id:
+        call.is_deferred = True
+    if entry.get("type") == FOR_CALLER and entry.get("id") == call.id:
+        call.is_for_caller = True
+    result = next((block for block in results if block["tool_use_id"] == call.id), None)
+    call.is_open = result is None and not is_prompt(entry)
+    if result is not None:
+        call.outcome = "error" if result.get("is_error") else "result"
+        # Two calls may have the same id, and each result closes only one.
+        results.remove(result)

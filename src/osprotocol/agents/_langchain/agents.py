@@ -133,19 +133,23 @@ class AgentTurn:
             if name != "tools":  # Middleware may have failed in order to reject the held-back results.
                 transcript.skip_results()
             raise
-        # In a resumed call, such a hook may run before `Durable` has said whether the agent streams.
-        is_early_hook = self.durable is None and name.endswith(".after_model")
-        if transcript.stream or is_early_hook:
-            # The key names the parts of a message that no step has streamed, such as one that middleware has written.
-            key = digest_of([self._content, metadata["langgraph_step"], [*messages_in(update)][-1:]])
-            self._postponed_updates.append(partial(this_sender.settle, update, (step_name(name), key)))
-            if transcript.stream:
-                self._apply_postponed_updates()
+        self._stream_update(name, update, this_sender, metadata)
         if name == "model" and self.durable is not None:
             self._note_response(update)
         elif name.endswith(".before_agent") and isinstance(update, dict) and is_hosted():
-            self._check_unchanged(name, {key: value for key, value in update.items() if key != "messages"}, config)
+            self._check_unchanged(name, _without_messages(update), config)
         return update
+
+    def _stream_update(self, name: str, update: Any, this_sender: NodeSender, metadata: dict[str, Any]) -> None:
+        """Stream the update of the node `name`, or postpone that while it is unknown whether the agent streams."""
+        # In a resumed call, such a hook may run before `Durable` has said whether the agent streams.
+        is_early_hook = self.durable is None and name.endswith(".after_model")
+        if self.transcript.stream or is_early_hook:
+            # The key names the parts of a message that no step has streamed, such as one that middleware has written.
+            key = digest_of([self._content, metadata["langgraph_step"], [*messages_in(update)][-1:]])
+            self._postponed_updates.append(partial(this_sender.settle, update, (step_name(name), key)))
+            if self.transcript.stream:
+                self._apply_postponed_updates()
 
     def _note_response(self, update: Any) -> None:
         """Begin the records for the tool calls of the last response in an update of the node ``model``."""
@@ -201,6 +205,11 @@ class AgentTurn:
             raise
         self.transcript.note_finished(result)
         return note_result(request.runtime.config, result)
+
+
+def _without_messages(update: dict[str, Any]) -> dict[str, Any]:
+    """Return a copy of a node's update without its messages."""
+    return {key: value for key, value in update.items() if key != "messages"}
 
 
 def _pending_calls(messages: list[Any]) -> list[Any]:

@@ -50,11 +50,16 @@ def check_message(message: Any) -> dict[str, Any]:
     if problems:
         raise InvalidValueError("params", tuple(problems))
     for part in message["parts"]:
-        has_content = "text" in part or "data" in part
-        has_supported_type = "mediaType" not in part or part["mediaType"] in MEDIA_TYPES
-        if not has_content or not has_supported_type:
-            raise UnsupportedPartError(f"a part must be text or JSON data, not {part.get('mediaType') or 'a file'}")
+        _check_part(part)
     return message
+
+
+def _check_part(part: dict[str, Any]) -> None:
+    """Raise `UnsupportedPartError` unless a part of a message is text or JSON data."""
+    has_content = "text" in part or "data" in part
+    has_supported_type = "mediaType" not in part or part["mediaType"] in MEDIA_TYPES
+    if not has_content or not has_supported_type:
+        raise UnsupportedPartError(f"a part must be text or JSON data, not {part.get('mediaType') or 'a file'}")
 
 
 def message_value(parts: Sequence[Mapping[str, Any]]) -> Any:

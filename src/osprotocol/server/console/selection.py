@@ -84,15 +84,7 @@ def filter_from_query(query: QueryParams, now: datetime) -> Filter:
     """
     check_one_workflow(query)
     text_by_name = {name: query.get(name, "").strip() for name in FILTER_PARAMETERS}
-    run_filter = filter_of(
-        [status for status in query.getlist("status") if status] or None,
-        text_by_name["workflow"] or None,
-        [label for label in query.getlist("label") if label.strip()] or None,  # spaces are part of a label
-        _search_text(text_by_name["text"]),
-        parent=text_by_name["parent"] or None,
-        failure=text_by_name["failure"] or None,
-        arguments=text_by_name["arguments"] or None,
-    )
+    run_filter = _basic_filter(query, text_by_name)
     selects_only_unsuccessful = run_filter.failure is not None or (
         bool(run_filter.status) and _UNSUCCESSFUL.issuperset(run_filter.status)
     )
@@ -111,6 +103,19 @@ def filter_from_query(query: QueryParams, now: datetime) -> Filter:
         retrying=bool(text_by_name["retrying"]),
         continued=False if hides_continued else None,
     )._bounded(now)
+
+
+def _basic_filter(query: QueryParams, text_by_name: dict[str, str]) -> Filter:
+    """Return the filter for the parameters that `filter_of` validates. An empty parameter counts as absent."""
+    return filter_of(
+        [status for status in query.getlist("status") if status] or None,
+        text_by_name["workflow"] or None,
+        [label for label in query.getlist("label") if label.strip()] or None,  # spaces are part of a label
+        _search_text(text_by_name["text"]),
+        parent=text_by_name["parent"] or None,
+        failure=text_by_name["failure"] or None,
+        arguments=text_by_name["arguments"] or None,
+    )
 
 
 def pinned_query(query: QueryParams, now: datetime, *, ended: bool) -> str:

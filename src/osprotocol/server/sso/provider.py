@@ -219,7 +219,7 @@ class Provider:
         userinfo_url = metadata.get("userinfo_endpoint")
         access_token = tokens.get("access_token")
         lacks_groups = bool(self._group_roles) and groups_claim not in claims
-        lacks_address = "email" not in claims or not any(claim in claims for claim in _VERIFIED_CLAIMS)
+        lacks_address = _lacks_address(claims)
         if (lacks_groups or lacks_address) and userinfo_url is not None and isinstance(access_token, str):
             try:
                 check_secure_url(userinfo_url, self._settings.issuer)
@@ -250,6 +250,11 @@ class Provider:
 
     def _error(self, problem: str) -> EngineError:
         return EngineError(self._host, problem)
+
+
+def _lacks_address(claims: Mapping[str, Any]) -> bool:
+    """Return whether the claims omit the email address, or do not say whether it is verified."""
+    return "email" not in claims or not any(claim in claims for claim in _VERIFIED_CLAIMS)
 
 
 def check_secure_url(url: object, issuer: str) -> None:

@@ -18,7 +18,7 @@ from osprotocol._foundation.extras import require_extra
 from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import EngineError, InvalidOptionError
 from osprotocol.protocol.http import ROLES
-from osprotocol.server.settings import ServerSettings
+from osprotocol.server.settings import ProxySettings, ServerSettings
 from osprotocol.server.sso.flow import FlowCookies
 from osprotocol.server.sso.provider import REDIRECT_PATH, Provider, check_secure_url
 from osprotocol.server.sso.proxy import AuthenticatingProxy, parse_network
@@ -121,10 +121,15 @@ def check_sso_settings(settings: ServerSettings) -> None:
             problem = f"{provider.issuer[:80]!r} is not valid; use the https address of the provider"
             raise InvalidOptionError("--sso", problem) from None
     if proxy is not None:
-        for option, header in (("--proxy-user", proxy.user), ("--proxy-groups", proxy.groups)):
-            if header is not None and not _HEADER_NAME.match(header):
-                raise InvalidOptionError(option, f"{header[:40]!r} is not the name of a header")
-        if not proxy.sources:
-            raise InvalidOptionError("--proxy-user", "needs --proxy-from, the address of the proxy")
-        # The constructor validates the proxy's addresses; the object is not needed.
-        AuthenticatingProxy(proxy)
+        _check_proxy(proxy)
+
+
+def _check_proxy(proxy: ProxySettings) -> None:
+    """Raise `InvalidOptionError` if the headers or addresses of an authenticating proxy are missing or invalid."""
+    for option, header in (("--proxy-user", proxy.user), ("--proxy-groups", proxy.groups)):
+        if header is not None and not _HEADER_NAME.match(header):
+            raise InvalidOptionError(option, f"{header[:40]!r} is not the name of a header")
+    if not proxy.sources:
+        raise InvalidOptionError("--proxy-user", "needs --proxy-from, the address of the proxy")
+    # The constructor validates the proxy's addresses; the object is not needed.
+    AuthenticatingProxy(proxy)

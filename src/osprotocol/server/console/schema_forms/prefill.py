@@ -87,13 +87,19 @@ def fit_to_value(shape: Shape, value: Any) -> Shape:
     if is_mismatch:
         return _as_leaf(shape, "json", JSON_HINTS)
     if isinstance(value, str) and shape.kind not in ("json", "password") and not shape.options:
-        if "\n" in value or "\r" in value:
-            return replace(shape, kind="area")
-        if shape.kind in _PICKER_FORMATS:
-            return replace(shape, has_picker=_fits_picker(shape.kind, value))
-        # A number that is written as text is taken for a Decimal, so an edit must keep it as text too.
-        if shape.kind == "decimal" and NUMBER.fullmatch(value):
-            return replace(shape, takes_text=False, hints=("A decimal number", *shape.hints[1:]))
+        return _fit_to_text(shape, value)
+    return shape
+
+
+def _fit_to_text(shape: Shape, text: str) -> Shape:
+    """Return the shape of a field that is typed into, adapted so that an edit keeps the form of `text`."""
+    if "\n" in text or "\r" in text:
+        return replace(shape, kind="area")
+    if shape.kind in _PICKER_FORMATS:
+        return replace(shape, has_picker=_fits_picker(shape.kind, text))
+    # A number that is written as text is taken for a Decimal, so an edit must keep it as text too.
+    if shape.kind == "decimal" and NUMBER.fullmatch(text):
+        return replace(shape, takes_text=False, hints=("A decimal number", *shape.hints[1:]))
     return shape
 
 

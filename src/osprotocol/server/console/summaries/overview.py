@@ -111,15 +111,20 @@ def _incident_sentences(kind: IncidentKind, overview: Overview) -> Iterable[str]
     elif kind == "limited":
         yield f"{runs:,} runs of {listed(sorted({lane.workflow for lane in lanes}))} are waiting behind a limit."
     elif kind == "failed":
-        # `overview.failed` counts only stored runs. The incidents also count failed runs that were deleted.
-        if failed := overview.failed + sum(incident.deleted for incident in incidents):
-            same_cause_text = f"{overview.same_cause:,} of them" if overview.same_cause < failed else "all"
-            reason = f", {same_cause_text} for one reason" if overview.same_cause > 1 else ""
-            yield f"{count(failed, 'run')} failed in {overview.period}{reason}."
+        yield from _failure_sentences(incidents, overview)
     elif overview.workers or kind != "no-worker":
         # Other kinds bring their own sentence. If no worker is running at all, `sentences` has said so already.
         more = f" (and {len(incidents) - 1} more like it)" if len(incidents) > 1 else ""
         yield f"{incidents[0].summary}{more}."
+
+
+def _failure_sentences(incidents: Iterable[Incident], overview: Overview) -> Iterable[str]:
+    """Yield a sentence about the runs that failed in the overview's period, if any did."""
+    # `overview.failed` counts only stored runs. The incidents also count failed runs that were deleted.
+    if failed := overview.failed + sum(incident.deleted for incident in incidents):
+        same_cause_text = f"{overview.same_cause:,} of them" if overview.same_cause < failed else "all"
+        reason = f", {same_cause_text} for one reason" if overview.same_cause > 1 else ""
+        yield f"{count(failed, 'run')} failed in {overview.period}{reason}."
 
 
 def _work_sentences(overview: Overview) -> Iterable[str]:
