@@ -20,7 +20,7 @@ from typing import Any, ParamSpec, Self, TypeVar, overload
 
 from osprotocol import _compat
 from osprotocol._client import current
-from osprotocol._client.bulk import RunSelector, reject_empty, steer
+from osprotocol._client.bulk import RunSelector, apply_command, reject_empty
 from osprotocol._client.filters import Labels as Labels
 from osprotocol._client.filters import Statuses as Statuses
 from osprotocol._client.filters import filter_of as filter_of
@@ -428,7 +428,7 @@ class Client:
             graceful: False ends the runs immediately, without cleanup or undos. Default: each run's `Cancel.graceful`.
             **filter: the filters of `runs`; none may be empty. `limit` is the most runs to act on, parents first.
         """
-        return await self._steer(c.Cancel(by or self.person, reason, graceful), filter)
+        return await self._apply_to_matching(c.Cancel(by or self.person, reason, graceful), filter)
 
     async def pause_many(self, *, reason: str | None = None, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Pause all runs that match a filter, and return a result for each.
@@ -438,7 +438,7 @@ class Client:
             by: who pauses. Default: `Client.person`.
             **filter: the filters of `runs`; none may be empty. `limit` is the most runs to act on.
         """
-        return await self._steer(c.Pause(by or self.person, reason), filter)
+        return await self._apply_to_matching(c.Pause(by or self.person, reason), filter)
 
     async def resume_many(self, *, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Resume all runs that match a filter, oldest first, and return a result for each.
@@ -447,7 +447,7 @@ class Client:
             by: who resumes. Default: `Client.person`.
             **filter: the filters of `runs`; none may be empty. `limit` is the most runs to act on.
         """
-        return await self._steer(c.Resume(by or self.person), filter)
+        return await self._apply_to_matching(c.Resume(by or self.person), filter)
 
     async def retry_many(self, *, again: bool = False, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Retry all failed runs that match a filter, oldest first, and return a result for each.
@@ -467,14 +467,14 @@ class Client:
             **filter: the filters of `runs`. To retry cancelled runs, pass ``status="cancelled"``. Child runs are
                 included only if you pass `parent` or ``children=True``, because retrying their parent resumes them.
         """
-        return await self._steer(c.RetryRun(by or self.person, again), filter)
+        return await self._apply_to_matching(c.RetryRun(by or self.person, again), filter)
 
-    async def _steer(self, command: c.ControlCommand, filter: dict[str, Any]) -> list[BulkResult]:
+    async def _apply_to_matching(self, command: c.ControlCommand, filter: dict[str, Any]) -> list[BulkResult]:
         """Apply a command to all runs that match the filter, and return a result for each."""
         limit, cursor = filter.pop("limit", None), filter.pop("cursor", None)
         reject_empty(filter)
         runs = await RunSelector(self._engine, command, self._in_real_time(filter_of(**filter))).all(limit, cursor)
-        return [result async for result in steer(self._engine, [run.id for run in runs], command, runs)]
+        return [result async for result in apply_command(self._engine, [run.id for run in runs], command, runs)]
 
     # ----------------------------------------------------------------- pauses
 

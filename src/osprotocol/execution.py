@@ -130,7 +130,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         for queue in self._interested:
             queue.put_nowait(update)
         if self._waiting and update.status is RunStatus.AWAITING:
-            self._tell_attention(update)
+            self._report_attention(update)
 
     @contextmanager
     def _listening(self) -> Iterator[asyncio.Queue[Update]]:
@@ -142,7 +142,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         finally:
             self._interested = tuple(other for other in self._interested if other is not queue)
 
-    def _tell_attention(self, update: Update) -> None:
+    def _report_attention(self, update: Update) -> None:
         """Alert the process that awaits the run if the run or a child needs attention, which nobody else may notice."""
         requests = update.requests()
         waits = [(update.run_id, request.id, request.prompt) for request in requests if request.kind == "attention"]
@@ -322,7 +322,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
                 self._on_update(await self._engine.get(self.id, self._on_update))
                 continue
             if not self._waiting and self._update.status is RunStatus.AWAITING:
-                self._tell_attention(self._update)
+                self._report_attention(self._update)
             future = asyncio.get_running_loop().create_future()
             self._waiting = (*self._waiting, future)
             if self._engine.notices.on_pending is not None:

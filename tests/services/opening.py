@@ -13,7 +13,7 @@ import apsw
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._foundation.clock import Clock, to_datetime
-from osprotocol._services.audit_log import first_altered_record
+from osprotocol._services.audit_log import verify_chain
 from osprotocol._services.services import Services
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.database import open_reader
@@ -56,7 +56,7 @@ def verify_audit(path: Path, head: tuple[int, str] | None = None) -> int | None:
     reading = SqliteReader(path, open_reader(path))
     try:
         with reading.snapshot():
-            return first_altered_record(reading, head)
+            return verify_chain(reading, head)
     finally:
         reading.connection.close()
 

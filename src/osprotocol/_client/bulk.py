@@ -1,6 +1,6 @@
 """Selects and orders the runs of a bulk action, for the Python client, the CLI, the API and the console.
 
-A caller finds runs with a `RunSelector`, or has their ids, and passes them to `steer`. The order matters:
+A caller finds runs with a `RunSelector`, or has their ids, and passes them to `apply_command`. The order matters:
 
 - A retry or resume goes oldest first, so that runs keep their order under a limit.
 - A cancel or pause goes newest first, so that no queued run takes the slot that an older run has just freed.
@@ -232,7 +232,7 @@ async def _parents_first(engine: Engine, runs: Sequence[RunSnapshot]) -> list[Ru
     return sorted(runs, key=lambda run: depth_by_id[run.id])
 
 
-async def steer(
+async def apply_command(
     engine: Engine, run_ids: Sequence[str], command: c.ControlCommand, snapshots: Sequence[RunSnapshot] = ()
 ) -> AsyncIterator[BulkResult]:
     """Apply a command to runs, and yield a result for each. Errors are reported in the results, not raised.

@@ -111,7 +111,7 @@ class AuditLog:
             head: an earlier result of `head`. Without it, a log that was truncated or rebuilt from the start passes.
         """
         async with self._verify_lock:  # Verifying is slow, so concurrent calls must occupy only one reader thread.
-            return await self._database.read(lambda reader: first_altered_record(reader, head))
+            return await self._database.read(lambda reader: verify_chain(reader, head))
 
     def export_decisions(
         self, since: datetime | None, until: datetime | None, workflows: Container[str] | None = None
@@ -120,13 +120,13 @@ class AuditLog:
         return read_decisions(self._database, since, until, workflows)
 
 
-def first_altered_record(reader: Reader, head: tuple[int, str] | None) -> int | None:
+def verify_chain(reader: Reader, head: tuple[int, str] | None) -> int | None:
     """Return the number of the first record that breaks the hash chain or differs from `head`; None if none does."""
-    altered_number = first_tampered_record(reader.iter_rows)
-    if altered_number is None and head is not None and head != (0, ""):
+    tampered_number = first_tampered_record(reader.iter_rows)
+    if tampered_number is None and head is not None and head != (0, ""):
         number, expected_hash = head
-        altered_number = None if reader.rows("audit_hash", (number,)) == [(expected_hash,)] else number
-    return altered_number
+        tampered_number = None if reader.rows("audit_hash", (number,)) == [(expected_hash,)] else number
+    return tampered_number
 
 
 def _rows_of_workflows(

@@ -29,7 +29,7 @@ class Turns:
     """
 
     def __init__(self, lent: Callable[[], AbstractContextManager[None]]) -> None:
-        self._lent = lent
+        self._lend_connections = lent
         self._loop = asyncio.get_running_loop()
         self._run_in_executor = self._loop.run_in_executor
         self._turn_lock = asyncio.Lock()
@@ -85,7 +85,7 @@ class Turns:
         def call() -> Any:
             self.thread = threading.get_ident()
             try:
-                with self._lent():
+                with self._lend_connections():
                     return function(*args)
             finally:
                 self.thread = None

@@ -115,9 +115,9 @@ def test_a_blocked_worker_explains_only_the_backlog_of_its_own_workflows(names, 
 
 
 def test_a_jam_explains_the_backlog_behind_it():
-    jams = [(RunState(id="r", workflow="pay"), "they fill the worker; use another queue")]
+    jammed_runs = [(RunState(id="r", workflow="pay"), "they fill the worker; use another queue")]
     behind = {"ready": 5, "oldest_wait_ms": HOUR_MS, "executing": 1}
-    assert kinds(survey(behind, jams=jams)) == [("jammed", "critical", "backlog")]
+    assert kinds(survey(behind, jammed_runs=jammed_runs)) == [("jammed", "critical", "backlog")]
 
 
 def test_an_incident_is_not_resolved_by_finding_its_cause():

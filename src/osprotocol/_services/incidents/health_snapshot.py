@@ -91,7 +91,7 @@ class HealthSnapshot:
         workers: the live workers; None if they are unknown.
         served_queues: the queues that a live worker serves.
         deadlocks: the cycles of runs that wait for each other's slots under limits.
-        jams: the runs that a worker has reported as blocking each other, each with the worker's explanation.
+        jammed_runs: the runs that a worker has reported as blocking each other, each with the worker's explanation.
         silences: the runs whose steps have recorded nothing for a while.
         shortages: the open requests that too few people can answer.
         losses: counts of the stored runs that failed, expired or timed out in the last hour and were not retried.
@@ -108,7 +108,7 @@ class HealthSnapshot:
     served_queues: Collection[str] = ()
     schedules: Sequence[ScheduleInfo] = ()
     deadlocks: Sequence[tuple[SlotHolder, ...]] = ()
-    jams: Sequence[tuple[RunState, str]] = ()
+    jammed_runs: Sequence[tuple[RunState, str]] = ()
     silences: Sequence[SilentRun] = ()
     shortages: Sequence[Shortage] = ()
     losses: Sequence[Tally] = ()
@@ -133,7 +133,7 @@ class HealthSnapshot:
             served_queues=self.served_queues,
             schedules=_facts_about(visible, self.schedules),
             deadlocks=[cycle for cycle in self.deadlocks if all(holder.workflow in visible for holder in cycle)],
-            jams=[(run, reason) for run, reason in self.jams if run.workflow in visible],
+            jammed_runs=[(run, reason) for run, reason in self.jammed_runs if run.workflow in visible],
             silences=_facts_about(visible, self.silences),
             shortages=_facts_about(visible, self.shortages),
             losses=[tally for tally in self.losses if tally.subject in visible],
@@ -220,7 +220,7 @@ def read_health_snapshot(
         "queues": lambda: read_queues(reader, now, is_alive, workflows),
         "schedules": lambda: all_schedules(reader, now),
         "deadlocks": lambda: all_cycles(reader),
-        "jams": lambda: _read_jams(reader, jam_reason_by_run_id),
+        "jammed_runs": lambda: _read_jammed_runs(reader, jam_reason_by_run_id),
         "silences": lambda: [
             silence
             for silence in read_silent_runs(reader, now, responsive_ids)
@@ -249,7 +249,7 @@ def _jam_reasons(peers: Iterable[Peer]) -> dict[str, str]:
     return {run_id: reason for peer in peers for run_id, reason in starved_runs_in(peer.accepts).items()}
 
 
-def _read_jams(reader: Reader, reason_by_run_id: Mapping[str, str]) -> list[tuple[RunState, str]]:
+def _read_jammed_runs(reader: Reader, reason_by_run_id: Mapping[str, str]) -> list[tuple[RunState, str]]:
     """Return each jammed run that still exists, with the reason that its worker has published."""
     return [
         (run, reason_by_run_id[run.id])

@@ -321,14 +321,14 @@ def _blocking_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
             detail=detail,
             workflows=tuple({holder.workflow for cycle in cycles for holder in cycle}),
         )
-    if snapshot.jams:
-        first_run, reason = snapshot.jams[0]
-        names = tuple(sorted({run.workflow for run, _ in snapshot.jams}))
+    if snapshot.jammed_runs:
+        first_run, reason = snapshot.jammed_runs[0]
+        names = tuple(sorted({run.workflow for run, _ in snapshot.jammed_runs}))
         detail, remedy = split_stuck(reason)
         yield Incident(
             kind="jammed",
             subject="workers",
-            count=len(snapshot.jams),
+            count=len(snapshot.jammed_runs),
             since=None,
             severity="critical",
             summary=f"Runs of {listed(names)} block each other",

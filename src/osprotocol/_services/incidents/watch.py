@@ -48,13 +48,13 @@ class IncidentWatch:
         # Set these first, so that a failed check is not repeated at once and leaves no outdated incidents to send.
         self._checked_at, self.due_at, self._incidents_by_destination = now, now + _INTERVAL_US, {}
         incidents_by_destination: dict[str, Sequence[Incident]] = {}
-        survey = await take_health_snapshot(database)
+        snapshot = await take_health_snapshot(database)
         self.due_at = max(self.due_at, now + _PAUSE_PER_CHECK * (database.clock.now() - now))
         for destination in recipients.problem_destinations:
             user = recipients.user_of(destination.owner)
             # An owner that is not a user, such as a group, sees all workflows but is no admin.
             workflows, is_admin = (None, False) if user is None else (user.workflows, "admin" in user.roles)
-            incidents_by_destination[destination.id] = find_incidents(survey, workflows, is_admin=is_admin)
+            incidents_by_destination[destination.id] = find_incidents(snapshot, workflows, is_admin=is_admin)
         destination_ids = list(incidents_by_destination)
         stored = await database.read(
             lambda reader: reader.read_all(partial(alerts.read_alerts, reader.query), destination_ids)

@@ -43,7 +43,7 @@ from osprotocol.agents._langgraph.steps import (
     GraphRun,
     Invoke,
     NodeStep,
-    StepDefinition,
+    NodeStepSpec,
     as_async,
     location_of,
     parent_location,
@@ -151,11 +151,11 @@ class GraphRewriter:
             policies = () if node.timeout else (node.retry_policy or graph.retry_policy)
             if policies:
                 changes["retry_policy"] = without_delays(policies)
-            definition = StepDefinition(full_name, policies, message_state_keys)
+            definition = NodeStepSpec(full_name, policies, message_state_keys)
             changes["bound"] = _Async(self._node_invoker(graph, name, prefix, definition))
         return node.copy(changes)
 
-    def _node_invoker(self, graph: Graph, name: str, prefix: str, definition: StepDefinition) -> Invoke:
+    def _node_invoker(self, graph: Graph, name: str, prefix: str, definition: NodeStepSpec) -> Invoke:
         """Return the function that LangGraph is to call in place of the ordinary node `name`.
 
         If the graph is a LangChain agent with the middleware `Durable` (`agents/langchain.py`), that middleware's step
@@ -220,21 +220,21 @@ class GraphRewriter:
         # An edge from the graph's start has no source in its name, as in ``route`` or ``research.route``.
         name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
         self.step_names.add(name)
-        definition = StepDefinition(name, policies=None, message_keys=message_state_keys, function=function_of(path))
+        definition = NodeStepSpec(name, policies=None, message_keys=message_state_keys, function=function_of(path))
         in_step = _Async(partial(self._run_step, definition, path.ainvoke))
         writer_copy = copy.copy(writer)
         # Take the same method from a copy of the branch whose routing function is the step.
         writer_copy.afunc = getattr(branch._replace(path=in_step), route.__name__)
         return writer_copy
 
-    async def _run_step(self, definition: StepDefinition, invoke: Invoke, state: Any, config: RunnableConfig) -> Any:
+    async def _run_step(self, definition: NodeStepSpec, invoke: Invoke, state: Any, config: RunnableConfig) -> Any:
         """Execute or replay ``invoke(state, config)`` as a step, and return its result."""
         step = NodeStep(self._run, definition, invoke, state, config)
         return await step.result(UserCall(definition.name, definition.function, (state,)))
 
     async def _run_tool_step(
         self,
-        definition: StepDefinition,
+        definition: NodeStepSpec,
         invoke: Invoke,
         state: Any,
         config: RunnableConfig,
@@ -261,7 +261,7 @@ class GraphRewriter:
             async def task(*args: Any, **kwargs: Any) -> Any:
                 argument_by_name = {**{str(index): argument for index, argument in enumerate(args)}, **kwargs}
                 invoke: Invoke = lambda *_: as_async(function)(*args, **kwargs)  # noqa: E731
-                definition = StepDefinition(name, policies, function=function)
+                definition = NodeStepSpec(name, policies, function=function)
                 # The arguments take the place of a node's state.
                 step = NodeStep(self._run, definition, invoke, argument_by_name, get_config())
                 return await step.result(UserCall(name, function, args, kwargs))

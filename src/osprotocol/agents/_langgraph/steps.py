@@ -175,7 +175,7 @@ def never_repeated(settings: StepSettings) -> StepSettings:
 
 
 @dataclass(frozen=True)
-class StepDefinition:
+class NodeStepSpec:
     """What all executions of one node, edge or task have in common. `nodes.py` builds it.
 
     Attributes:
@@ -222,7 +222,7 @@ class NodeStep:
     """
 
     def __init__(
-        self, run: GraphRun, definition: StepDefinition, invoke: Invoke, state: Any, config: RunnableConfig
+        self, run: GraphRun, definition: NodeStepSpec, invoke: Invoke, state: Any, config: RunnableConfig
     ) -> None:
         self._run = run
         self._definition = definition

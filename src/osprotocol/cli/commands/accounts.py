@@ -414,17 +414,17 @@ async def audit_verify(
     async with session.services() as services:
         # The log is a hash chain, and its head is the number and hash of the newest record. `verify` returns the number
         # of the first altered record, or None if the log is intact.
-        altered_number = await services.audit_log.verify(saved_head)
+        tampered_number = await services.audit_log.verify(saved_head)
         head_number, head_hash = await services.audit_log.head()
-    if altered_number is None:
+    if tampered_number is None:
         text = f"{head_number} records, none changed; head {head_number}:{head_hash}"
-    elif altered_number > head_number:
+    elif tampered_number > head_number:
         reason = "the log was cut off, or it is another log"
-        text = f"record {altered_number} is missing, the last one is {head_number}: {reason}"
+        text = f"record {tampered_number} is missing, the last one is {head_number}: {reason}"
     else:
-        text = f"record {altered_number} was changed or removed"
-    session.write({"records": head_number, "broken": altered_number, "head": f"{head_number}:{head_hash}"}, text)
-    return ExitCode.SUCCESS if altered_number is None else ExitCode.FAILED
+        text = f"record {tampered_number} was changed or removed"
+    session.write({"records": head_number, "broken": tampered_number, "head": f"{head_number}:{head_hash}"}, text)
+    return ExitCode.SUCCESS if tampered_number is None else ExitCode.FAILED
 
 
 def _parse_head(text: str) -> tuple[int, str]:

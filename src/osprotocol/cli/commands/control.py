@@ -21,7 +21,14 @@ from typing import Annotated, Any
 
 import typer
 
-from osprotocol._client.bulk import ACTION_BY_COMMAND, PAUSING_MESSAGE, RunSelector, failed_result, reject_empty, steer
+from osprotocol._client.bulk import (
+    ACTION_BY_COMMAND,
+    PAUSING_MESSAGE,
+    RunSelector,
+    apply_command,
+    failed_result,
+    reject_empty,
+)
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.ids import RUN_ID_CHARACTERS, normalize_id, parse_id_suffix
 from osprotocol._lifecycle import commands as c
@@ -274,7 +281,7 @@ async def _apply_in_bulk(
         action = action._replace(by=action.by or client.person)
         success_text = ACTION_BY_COMMAND[type(action)].done
         exit_code = ExitCode.SUCCESS
-        async for result in steer(engine, run_ids, action, snapshots=matching_runs):
+        async for result in apply_command(engine, run_ids, action, snapshots=matching_runs):
             result_with_message = result.model_copy(update={"message": result.message or success_text})
             exit_code = max(exit_code, _write_result(session, result_with_message))
     if not run_ids:

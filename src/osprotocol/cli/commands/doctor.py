@@ -219,9 +219,9 @@ def _check_database(session: Session) -> Iterator[Finding]:
 
 
 async def _check_audit_log(services: Services) -> list[Finding]:
-    altered_number = await services.audit_log.verify()
-    if altered_number is not None:
-        return [Finding("audit", "bad", f"record {altered_number} of the audit log was changed or removed")]
+    tampered_number = await services.audit_log.verify()
+    if tampered_number is not None:
+        return [Finding("audit", "bad", f"record {tampered_number} of the audit log was changed or removed")]
     record_count, _ = await services.audit_log.head()
     return [Finding("audit", "good", f"{record_count} records, none changed")]
 

@@ -19,7 +19,7 @@ from typing import Annotated, Any, TypeVar
 from starlette.responses import Response
 
 from osprotocol import errors as e
-from osprotocol._client.bulk import ACTION_BY_NAME, RunSelector, cancelled_with_parent, failed_result, steer
+from osprotocol._client.bulk import ACTION_BY_NAME, RunSelector, apply_command, cancelled_with_parent, failed_result
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol.engine import Filter, acting
@@ -119,7 +119,7 @@ async def control_runs(
     before.
     """
     command = _command_of(body, state.principal.name, again)
-    result_by_id = {result.run_id: result async for result in steer(state.engine, run_ids, command)}
+    result_by_id = {result.run_id: result async for result in apply_command(state.engine, run_ids, command)}
     duplicate_ids = [result.run_id for result in result_by_id.values() if result.code == e.DuplicateRequestError.code]
     current_results = await for_each_item(duplicate_ids, state.principal, partial(_result_of_duplicate, state, body))
     result_by_id.update(zip(duplicate_ids, current_results, strict=True))
