@@ -60,13 +60,18 @@ def format_record(record: logging.LogRecord) -> str:
             fields[f"extra_{name}" if name in _RESERVED_FIELDS else name] = value
     if "run_id" in fields and not hasattr(record, "is_alert"):
         _add_trace_ids(fields)
+    _add_error_fields(fields, record)
+    return output.to_json(_to_redacted_json(fields, ancestor_ids=()))
+
+
+def _add_error_fields(fields: dict[str, Any], record: logging.LogRecord) -> None:
+    """Add ``error_class`` if the record has an exception, and ``stack`` if it has a traceback or a stack."""
     stack = record.exc_text
     if isinstance(record.exc_info, tuple) and record.exc_info[0] is not None:
         fields["error_class"] = record.exc_info[0].__name__
         stack = stack or logging.Formatter().formatException(record.exc_info)
     if stack or record.stack_info:
         fields["stack"] = "\n".join(text for text in (stack, record.stack_info) if text)
-    return output.to_json(_to_redacted_json(fields, ancestor_ids=()))
 
 
 def _add_trace_ids(fields: dict[str, Any]) -> None:
@@ -91,9 +96,7 @@ def _to_redacted_json(value: object, ancestor_ids: tuple[int, ...]) -> Any:
 
     `ancestor_ids` has the ids of the containers around the value, to detect cycles and limit the depth.
     """
-    if value is None or (isinstance(value, float) and math.isfinite(value)):
-        return value
-    if isinstance(value, int) and value.bit_length() <= _MAX_INT_BITS:
+    if _needs_no_conversion(value):
         return value
     if id(value) in ancestor_ids:
         return "<recursion>"
@@ -109,6 +112,13 @@ def _to_redacted_json(value: object, ancestor_ids: tuple[int, ...]) -> Any:
         if may_descend and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
             return [_to_redacted_json(member, path_ids) for member in value]
     return redact_text(format_safely(str, value), fully=True)
+
+
+def _needs_no_conversion(value: object) -> bool:
+    """Return whether a value is None, a boolean, or a number that can be written as JSON."""
+    if value is None or (isinstance(value, float) and math.isfinite(value)):
+        return True
+    return isinstance(value, int) and value.bit_length() <= _MAX_INT_BITS
 
 
 def _line_of(text: str, level: int, logger: str = "osprotocol") -> str:
