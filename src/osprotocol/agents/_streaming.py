@@ -2,7 +2,8 @@
 
 A part is one JSON value, encoded as bytes. A model's text is a JSON string. With ``stream="events"``, tool calls and
 their results are sent too, as objects of the types ``tool_call`` and ``tool_result``. `agents/_transcript.py` decides
-when to send which part.
+when to send which part. *Readers* are the clients that follow the run's stream. They group parts by the step that sent
+them.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ def call_part(id: str, tool: str, arguments: Any) -> bytes:
     """
     part = {"type": "tool_call", "id": id, "tool": tool}
     with suppress(ValueError, TypeError, InvalidValueError, LimitExceededError):
+        # Empty text and None both stand for a call without arguments.
         parsed = from_json(arguments) if arguments and isinstance(arguments, str) else arguments or {}
         if isinstance(parsed, dict):
             return encode_part(part | {"arguments": parsed})

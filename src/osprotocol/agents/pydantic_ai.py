@@ -2,12 +2,16 @@
 
 `Durable` is a *capability*, Pydantic AI's form of middleware. Its base class passes each model request and tool call to
 a backend, which `_pydantic_ai/steps.py` implements with steps. The methods here are hooks that Pydantic AI calls. They
-apply the policy (`_pydantic_ai/approvals.py`), and keep the run's stream consistent with the conversation
-(`agents/_transcript.py`). Their shared state is an `AgentRun`.
+apply the policy (`_pydantic_ai/approvals.py`), and keep the workflow run's stream consistent with the conversation
+(`agents/_transcript.py`). Their shared state, `run`, is the `AgentRun` of one ``agent.run``.
 
 `wrap_run` surrounds a whole agent run. In each turn come `prepare_tools`, the model request and `after_model_request`;
 then, for each tool call, `before_tool_validate`, `wrap_tool_execute` and `before_tool_execute`; and then
 `handle_deferred_tool_calls` if any calls need an approval. The output hooks come last.
+
+A streamed response is a *draft*, since a hook may still change it. It stays in `transcript.unsettled` until
+`transcript.settle` replaces it with the message that the conversation got, or withdraws it if given None. `said_in`
+extracts that message from a response. `send_results` streams only the tool results that have not been sent yet.
 """
 
 from __future__ import annotations
@@ -159,8 +163,10 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         if workflow_context() is not None:
             # Concurrent runs may get each other's ids on replay, so look up the id that this run had in the first pass.
             label = stable_label(f"pydantic-ai {self.name}", _content_of(ctx), label)
+        # `is_old_journal` says whether release 0.1 began this `ctx.host`.
         run = AgentRun(ctx.run_id, label, ctx.deps, is_from_old_release=is_old_journal())
         run.transcript = transcript = Transcript(self._streams, self.name)
+        # With `hides_tokens`, the stream gets each response whole, after the hooks, instead of piece by piece.
         run.hides_tokens = bool(self._streams) and any(map(_filters_stream, ctx.capabilities.values()))
         if run.hides_tokens:
             text = "a capability wraps the agent's event stream, but the run's stream shows the whole conversation"
@@ -198,6 +204,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             warn_of_run_handler(self.name)
         elif isinstance(node, ModelRequestNode):
             run.results.clear()
+            # Tell the model which calls approvers have edited, and that interrupted calls may have had their effect.
             add_notices(run, [node.request])
             mark_unknown_outcomes([*ctx.messages, node.request])
             # A draft that is still unsettled belongs to a response that never reached a `CallToolsNode`.
@@ -218,7 +225,9 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     ) -> ModelResponse:
         self._approvals.match_journal(ctx, response.tool_calls)
         run, message = run_of(ctx), said_in(response)
+        # Each call gets a record for its verdict and idempotency key. `run_step` is the number of the turn.
         run.calls = ResponseCalls([run.label, ctx.run_step], message.calls)
+        # This holds the results of the response's calls, by call id, as they finish.
         run.results = {}
         # A draft without a step was replayed, so an earlier pass has already streamed this response.
         if run.transcript.unsettled and not run.hides_tokens:
@@ -275,6 +284,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
                 return await execute()
             # A tool with ``durable=False`` is not a step. It runs again in every pass, and may make steps of its own.
             limit = self._settings_by_tool.get(call.tool_name, {}).get("limit")
+            # Only a step can wait for a limit, so this fails the run if the tool has one.
             reject_limit(call.tool_name, limit, "it has durable=False")
 
             # A separate `ctx.host` keeps the tool's steps, such as those of an inner agent, apart from those of other
@@ -282,6 +292,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             async def hosted() -> Any:
                 return await current_context().host(execute(), key=f"{run_of(ctx).label} {call.tool_call_id}")
 
+            # The guards are the user's capabilities around the call. `make_try` records that they let it through.
             guards = guards_of(ctx)
             return await (hosted() if guards is None else guards.make_try("hosted", hosted, guards.dump))
 
@@ -307,6 +318,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         # This agent may have to wait for people, which is impossible if it runs inside the step of an outer agent's
         # function.
         if callable(self._policy) or any(tool.kind == "unapproved" for tool in tools):
+            # In such a step, this raises an error, and the function is run again as hosted code.
             leave_function_step(self.name)
         return tools
 
@@ -340,6 +352,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             return await handler(allowed_output)
         settings = self._settings_of_output(output_context)
         steps = self.get_durable_operation_backend()
+        # A limit on the step computes its key from these arguments.
         user_call = UserCall(name, kwargs=_arguments_in(allowed_output))
         return await steps.call_function(ctx, name, lambda: handler(allowed_output), settings, user_call)
 

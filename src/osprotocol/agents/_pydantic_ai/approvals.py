@@ -15,6 +15,11 @@ The hooks of `Durable` in `agents/pydantic_ai.py` call `Approvals` in this order
 
 An *output function* receives the agent's final output. It cannot be deferred, so `allowed_output` waits for the
 decision in place. The rules for journals of release 0.1 are in the functions at the end of the file.
+
+`run` is the `AgentRun` of one ``agent.run``, not the workflow's run. Its `label` is an id that is the same in every
+pass. A *turn* is a model request with its tool calls. A *notice* tells the model about a denial or an edit. `decide`
+(`agents/_decisions.py`) applies a verdict, and for an `Ask` waits for people in a nested `ctx.host`. It returns None if
+nobody can be asked, as in a step or outside a workflow.
 """
 
 from __future__ import annotations
@@ -69,6 +74,7 @@ class Approvals:
     def mark_tool(self, ctx: RunContext[Any], tool: ToolDefinition) -> ToolDefinition:
         """Return a tool's definition, with the kind ``unapproved`` if the policy holds all calls of the tool.
 
+        Such a tool is also added to `run.marked_tools`, which tells it from a tool that requires an approval by itself.
         A policy function needs the arguments of a call, so it is applied later, in `check`.
         """
         is_held = tool.kind == "function" and not callable(self._policy) and may_restrict(self._policy, tool.name)
@@ -96,13 +102,18 @@ class Approvals:
                 tool.kind = "function"
 
     async def check(self, ctx: RunContext[Any], call: ToolCallPart, tool: ToolDefinition, args: dict[str, Any]) -> None:
-        """Return if a tool call may run now, and otherwise hold or deny it. Called before each try of a call.
+        """Return if a tool call may run now, and otherwise hold or deny the call. Called before each try of a call.
+
+        - `decide_deferred` has allowed the call: it runs.
+        - Nothing has approved the call yet: it runs if its verdict is `Allow`, and is held otherwise.
+        - The user's own code has approved the call: the policy still applies, and people are asked right here.
 
         Raises:
             ApprovalRequired: the call needs a decision, which `decide_deferred` will make.
             ToolFailed: something else has approved the call, but the policy or its approvers do not.
         """
         run, call_key = run_of(ctx), _call_key(ctx, call)
+        # The guards are the user's capabilities around the call, which may try it several times.
         guards = guards_of(ctx)
         is_repeated = guards is not None and guards.note_check(_as_json(args))
         if call_key in run.decided or is_repeated:
@@ -114,6 +125,7 @@ class Approvals:
         if callable(self._policy):
             policy_applies = True
         elif is_approved_elsewhere:
+            # The default `Ask` for a tool without a rule is not added to an approval that the call already has.
             policy_applies = has_rule(self._policy, call.tool_name)
         else:
             policy_applies = call.tool_name in run.marked_tools
@@ -139,11 +151,13 @@ class Approvals:
             ToolFailed: the changed call is not allowed.
         """
         run, tool, call_id = run_of(ctx), call.tool_name, call.tool_call_id
+        # Only the calls that `decide_deferred` has allowed have an entry.
         if (decided := run.decided.pop(_call_key(ctx, call), None)) is None:
             return
         first_verdict, approved = decided
         actual = _as_json(args)
         differing = [name for name, value in approved.items() if actual.get(name, value) != value]
+        # `is_from_old_release` means that a release up to 0.2.0 delivered the approval.
         if not differing or not isinstance(first_verdict.rule, Ask) or first_verdict.is_from_old_release:
             return
         expected = _converted(ctx, tool, approved)
@@ -180,6 +194,7 @@ class Approvals:
         if isinstance(rule, Ask) and _ran_without_request(run, host_key):
             rule = Allow()
         guards = guards_of(ctx)
+        # The verdict is stored in this `CallRecord`, which holds the durable facts about the call.
         record = run.calls.find(call_of(call)) if guards is None else guards.record
         return CallVerdict(
             policy,
@@ -201,13 +216,16 @@ class Approvals:
             host_key: the key of the `ctx.host` in which people are asked. Default: the key that `_host_key` returns.
         """
         # This `ctx.host` has the approval, and also the execution of a tool with ``durable=False``, which has no step.
+        # @@SKIP
         hosted_records = host_records(host_key or f"{run.label} {call_id}")
         # The step's name lacks the prefixes that toolsets add, so try each suffix: for "db_read", both "db_read" and
         # "read".
         words = tool.split("_")
         step_names = (f"{self._agent}.{'_'.join(words[start:])}" for start in range(len(words)))
         steps = [record for name in step_names for record in step_records(name, [[run.label, call_id]])]
+        # `model_step` is the name of the model's steps, which have None in place of a call id.
         next_turn = step_records(run.model_step, [[run.label, None]]) if run.model_step else []
+        # With `is_passed`, it is too late for a changed policy to stop the call.
         return CallHistory(hosted_records, steps, next_turn, is_passed=bool(hosted_records))
 
     async def decide_deferred(self, ctx: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
@@ -238,6 +256,7 @@ class Approvals:
                 run.decided[_call_key(ctx, call)] = verdict, decision.arguments
                 edited_arguments = None if decision.arguments == arguments else decision.arguments
                 approvals[call.tool_call_id] = ToolApproved(override_args=edited_arguments)
+                # The notice is empty unless the arguments were edited. `add_notices` delivers it.
                 run.notices[call.tool_call_id] = decision.notice
             else:
                 approvals[call.tool_call_id] = ToolDenied(decision.notice)
@@ -265,6 +284,7 @@ class Approvals:
             return function
         candidates = (function, tool) if tool.startswith(_DEFAULT_OUTPUT_TOOL) else (tool, function)
         arguments = _output_arguments(context, output)
+        # `names` returns whether the policy refers to exactly this name. It calls a policy function to find out.
         return next((name for name in candidates if names(self._policy, name, arguments)), candidates[0])
 
     async def allowed_output(self, ctx: RunContext[Any], name: str, context: OutputContext, output: Any) -> Any:
@@ -379,9 +399,11 @@ def _shown_arguments(
     """Return the arguments that the policy and approvers see, and the schema by which approvers may edit them.
 
     These are the model's arguments. A value that does not fit the schema, such as ``"5"`` for an integer, is replaced
-    by the one in `validated`, which the tool will get. If the result still does not fit, the schema is None.
+    by the one in `validated`, which the tool will get. If the result still does not fit, the schema is None, which
+    forbids edits.
     """
     model_arguments = call.args_as_dict()
+    # `problems_of_schema` checks the schema itself. `problems_in` checks a value, and returns (path, text) pairs.
     problems = () if problems_of_schema(schema) else problems_in(model_arguments, schema)
     if not problems:
         return model_arguments, schema

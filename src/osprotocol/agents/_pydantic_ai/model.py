@@ -1,8 +1,11 @@
 """Wraps the model of a Pydantic AI agent while a step calls it, to stream its output and count its cost.
 
 `Durable.get_wrapper_model` in `agents/pydantic_ai.py` applies the wrapper, only inside steps. Output goes to the agent
-run's `Transcript`, where each response is a *draft* that can still be corrected or withdrawn; see
-`agents/_transcript.py`.
+run's `Transcript` (`agents/_transcript.py`), where each response is a *draft* that can still be corrected or withdrawn.
+`Transcript.revise` makes a draft show a whole message, and sends only what readers lack.
+
+`transcript.stream` is the user's option that turns streaming on. `run.hides_tokens` means that another capability may
+filter the text, so nothing is sent from here; `Durable` sends the whole response later.
 """
 
 from __future__ import annotations
@@ -62,6 +65,7 @@ class AskedInStep(WrapperModel):
                 if not mentions_usage_option(error):
                     raise
             warn(f"model {self.model_name!r} does not stream, because its server rejects stream_options", in_steps=True)
+        # Streaming is off, or the server has just rejected it.
         response = await super().request(messages, model_settings, model_request_parameters)
         spend_response(self._step, response)
         if self._transcript.stream and not self._run.hides_tokens:

@@ -34,30 +34,36 @@ def function_of(ctx: RunContext[Any], context: OutputContext, output: Any, suspe
     """Return the name of the function that will receive an output, or None if the output is plain data.
 
     For a union, the chosen kind is matched by position with the members of the agent's `output_type`. That fails if a
-    single run has overridden `output_type`, which Pydantic AI does not expose. The name is then a guess that prefers a
-    restricted name, so a wrong guess applies that name's rule to another output.
+    single run has overridden `output_type`, which Pydantic AI does not expose. The name is then a guess: the kind
+    itself, or the first of `suspects` if the kind does not reveal the function. So a wrong guess applies a restricted
+    name's rule to another output.
 
     Args:
         ctx: the context of the agent's run.
         context: Pydantic AI's description of the output.
         output: the validated output.
-        suspects: the names that the policy restricts and that are not tools. The first is returned if the function
-            cannot be determined.
+        suspects: the names that the policy restricts and that are not tools, and so may be those of output functions.
     """
     if context.function_name is not None:
         return context.function_name
     members = list(_members(None if ctx.agent is None else ctx.agent.output_type))
     if not context.has_function:
         return _choices_with_actions(members, context.output_type)
-    kind, kinds = run_of(ctx).output_kind, _kinds_of(context)
-    if kind in kinds and len(members) == len(kinds) and all(map(_may_have_kind, members, kinds)):
-        member = members[kinds.index(kind)]
+    # `Durable.before_output_validate` has set `output_kind` from `kind_in`.
+    chosen_kind, schema_kinds = run_of(ctx).output_kind, _kinds_of(context)
+    # Use the position only if the agent's members line up with the kinds in this run's schema.
+    if (
+        chosen_kind in schema_kinds
+        and len(members) == len(schema_kinds)
+        and all(map(_may_have_kind, members, schema_kinds))
+    ):
+        member = members[schema_kinds.index(chosen_kind)]
         return member.__name__ if inspect.isroutine(member) else None
     # If a function's only parameter is a model, its kind is the name of that model, and does not reveal the function.
-    is_ambiguous = kind is None or kind.startswith(type(output).__name__)
+    is_ambiguous = chosen_kind is None or chosen_kind.startswith(type(output).__name__)
     if is_ambiguous and suspects:
         return suspects[0]
-    return kind or "output"
+    return chosen_kind or "output"
 
 
 def _members(spec: Any) -> Iterator[Any]:
@@ -69,6 +75,7 @@ def _members(spec: Any) -> Iterator[Any]:
     elif isinstance(spec, list | tuple):
         for member in spec:
             yield from _members(member)
+    # This marker only lets a run end with deferred calls. The model cannot choose it.
     elif getattr(spec, "__name__", None) != "DeferredToolRequests":
         yield spec
 

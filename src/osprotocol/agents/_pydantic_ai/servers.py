@@ -14,7 +14,11 @@ from pydantic_ai.toolsets import ToolsetTool
 from osprotocol.agents._mcp_sessions import McpServer
 
 _MCP_METADATA = {"meta", "annotations", "task"}
-"""The metadata keys that `MCPToolset` gives each tool. They identify it, since importing the class needs an extra."""
+"""The metadata keys that `MCPToolset` gives each tool.
+
+Tools are recognized by these keys, because importing that class needs an optional package. If Pydantic AI renames a
+key, the warning silently stops.
+"""
 
 
 def server_of(tool: ToolsetTool[Any] | ToolDefinition | None, toolset_id: str | None) -> McpServer | None:
@@ -23,6 +27,7 @@ def server_of(tool: ToolsetTool[Any] | ToolDefinition | None, toolset_id: str | 
     For a dynamic toolset, only the tool's definition is available, so the session is None. That counts as a new session
     in each pass, which is correct, because such a toolset connects again in each pass.
     """
+    # A `ToolsetTool` has its definition in `tool_def`, and the MCP client in its toolset.
     definition = getattr(tool, "tool_def", tool)
     if definition is None or not _MCP_METADATA.issubset(definition.metadata or ()):
         return None

@@ -1,13 +1,19 @@
 """Executes the model requests, tool calls and other operations of a Pydantic AI agent as steps.
 
-Pydantic AI has an interface for durable engines: it passes each *durable operation* to a backend, which here is
-`StepBackend.execute`. It has no such operation for output functions, or for the tools of some toolsets (see `InSteps`);
-those go through `StepBackend.call_function`. Both paths end in `_step`. `Durable`, in `agents/pydantic_ai.py`, creates
-the objects of this module.
+Pydantic AI passes each *durable operation* to a backend, here `StepBackend`, which `Durable` in `agents/pydantic_ai.py`
+creates. It has no such operation for output functions, or for the tools of some toolsets (see `InSteps`). So there are
+two entries, and every path ends in `_step`:
 
-A step's *call* value distinguishes it from other steps of the same name. It is usually ``[[run.label, tool_call_id]]``,
-with None as the id for a model request. *Guards* are the user's capabilities and wrapping toolsets around a tool call;
-see `agents/_guards.py`.
+- `StepBackend.execute` calls `_model_step` for a model request, and `_toolset_step` for a tool call.
+- `StepBackend.call_function` runs a function without an operation as a `_FunctionCall`.
+
+Tools and functions both pass through `_tool_step`.
+
+`run` is the `AgentRun` of one ``agent.run``, and its `label` is an id that is the same in every pass. A step's *call
+value*, `call`, distinguishes it from other steps of the same name. It is usually ``[[run.label, tool_call_id]]``, with
+None as the id for a model request. *Guards* are the user's capabilities and wrapping toolsets around a tool call; each
+time that they let it through is a *try*. `ContextChanges` stores what a step changes in the `RunContext`, such as its
+usage, and repeats that on replay.
 """
 
 from __future__ import annotations
@@ -131,6 +137,7 @@ class StepBackend(CallableOperationBackend[StepSettings]):
         run = (current_run.get() or AgentRun()) if ctx is None else run_of(ctx)
         call = _identity_of(cache_key, run)
         if isinstance(operation_id, ModelRequestId | ToolsetCallToolId):
+            # This raises an error if the installed Pydantic AI lacks the detail that the last argument describes.
             require_internal(ctx is not None, "pydantic-ai-slim", "the RunContext in the key of an operation")
         # Pydantic AI appends the model's id to the name. Drop it, because a deploy may change the model. The name keeps
         # an id only to match a step that a release up to 0.2.0 recorded.
@@ -170,19 +177,22 @@ class StepBackend(CallableOperationBackend[StepSettings]):
             arguments: the tool's arguments. A further try with other arguments may get another idempotency key.
         """
         run = run_of(ctx)
-        step, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
-        if run.ran_without_step(step, call):
-            warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
+        step_name, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
+        if run.ran_without_step(step_name, call):
+            warn(
+                f"{step_name} runs again at each replay of this run, because an earlier release did not store its result"
+            )
             return await body()
         function_call, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
         settings = with_declared_options(settings or self._settings(name), user_call.function)
-        stored = await _tool_step(ctx, step, call, function_call.outcome, settings, changes, arguments, user_call)
+        stored = await _tool_step(ctx, step_name, call, function_call.outcome, settings, changes, arguments, user_call)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
         if "result" in stored:
             return load_tagged(stored["result"])
+        # The function is not a step. Only a step can wait for a limit, so fail the run if the function has one.
         reject_limit(name, settings.get("limit"), stored["not_a_step"])
-        warn(f"{step} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
+        warn(f"{step_name} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
         # The function has just returned in this pass, so do not call it a second time.
         if function_call.unstorable:
             return function_call.unstorable[0]
@@ -190,7 +200,7 @@ class StepBackend(CallableOperationBackend[StepSettings]):
         async def again() -> Any:
             return await body()
 
-        return await current_context().host(again(), key=f"{run.label} {ctx.tool_call_id} {step}")
+        return await current_context().host(again(), key=f"{run.label} {ctx.tool_call_id} {step_name}")
 
     def execution_attempt(self) -> int:
         return current_step().attempt
@@ -213,7 +223,9 @@ async def _model_step(
 
     # In a streaming request, the user's event handler runs inside the step, and may change `deps`.
     deps = run.deps if is_streaming else None
+    # This is the step's record from an earlier pass, if there is one.
     recorded = record_of(name, call) if run.transcript.stream else None
+    # A draft is a streamed response. `AskedInStep` in `_pydantic_ai/model.py` adds one when it calls the model.
     drafts_before = run.transcript.unsettled[:]
     answer = dict(await _step(name, call, ask, settings, deps))
     # If no draft was added, the step was replayed, and the transcript needs a draft for what the earlier pass streamed.
@@ -235,29 +247,31 @@ async def _toolset_step(
 ) -> object:
     """Execute or replay the call of a tool whose toolset Pydantic AI has made durable, and return the stored result."""
     tool = _first_of_type(cache_key, ToolsetTool, ToolDefinition)
+    # `server` is None unless this is an MCP tool. It serves only to warn if the run continues on a new session.
     server = server_of(tool, toolset_id)
     body = partial(call_checking_session, server, body)
     arguments = _first_of_type(cache_key, dict)
     user_call = _user_call(ctx, tool, arguments)
+    # Add the options of the tool's function, if that is a `@step` with a limit.
     settings = with_declared_options(settings, user_call.function)
     stored = await _tool_step(ctx, name, call, body, settings, ContextChanges(ctx), arguments, user_call)
     note_finished_call(server)
     return stored
 
 
-def _first_of_type(key: tuple[object, ...], *kinds: type) -> Any:
+def _first_of_type(cache_key: tuple[object, ...], *kinds: type) -> Any:
     """Return the first item of an operation's cache key that has one of the given types, or None."""
-    return next((part for part in key if isinstance(part, kinds)), None)
+    return next((part for part in cache_key if isinstance(part, kinds)), None)
 
 
-def _identity_of(key: tuple[object, ...], run: AgentRun) -> list[list[Any]]:
+def _identity_of(cache_key: tuple[object, ...], run: AgentRun) -> list[list[Any]]:
     """Return the call value that identifies an operation's step.
 
     The rest of the cache key is omitted because it contains messages, whose timestamps differ on replay.
     """
     return [
         [run.label, part.tool_call_id] if isinstance(part, RunContext) else [part.method, part.path]
-        for part in key
+        for part in cache_key
         if isinstance(part, RunContext | WorkspaceCall)
     ]
 
@@ -283,20 +297,25 @@ def _user_call(
     not, so the description includes their schema.
     """
     definition: Any = getattr(tool, "tool_def", tool)
+    # For a Python tool, `call_func` is a bound method of an object that has the user's `function`.
     function_schema = getattr(getattr(tool, "call_func", None), "__self__", None)
     function = getattr(function_schema, "function", None)
     schema = getattr(definition, "parameters_json_schema", None) if function is None else None
+    # The empty tuple is the positional arguments, of which a tool call has none.
     return UserCall(called_tool.get() or ctx.tool_name or "tool", function, (), arguments or {}, schema, {"ctx": ctx})
 
 
 class ToolGuards(Guards):
     """One passage of a tool call through the capabilities and wrapping toolsets around it.
 
-    `Outermost` creates it, and each step that the guards let through counts as a try. After an approval, the call makes
-    a second passage, which is recorded under the stage ``approved``.
+    `Outermost` in `_pydantic_ai/outermost.py` creates it around all guards, and `_tool_step` calls `make_try` for each
+    step that they let through. The base class in `agents/_guards.py` records those tries and the guards' answer, and
+    calls `replay` for a recorded try that the guards skip. After an approval, the call makes a second passage, which is
+    recorded under the stage ``approved``.
 
     Attributes:
         ctx: the context of the call.
+        answer_errors: the exceptions that count as regular answers of the guards, and not as failures.
     """
 
     answer_errors = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
@@ -316,6 +335,7 @@ class ToolGuards(Guards):
         every try, so the result is False for the tries that it made.
         """
         has_same_arguments = self._checked_arguments == arguments
+        # `_try_labels` has an item for each try in this pass.
         was_tried = self._tries_before_check < len(self._try_labels)
         self._checked_arguments = arguments
         self._tries_before_check = len(self._try_labels)
@@ -337,9 +357,9 @@ class ToolGuards(Guards):
         # `_recorded_end` is the recorded end of the passage. If it exists, all steps inside the tool have ended.
         if label == "hosted" and self._recorded_end is not None and ctx.tool_manager is not None:
             tool = (ctx.tool_manager.tools or {})[self.tool]
-            key = f"{run_of(ctx).label} {ctx.tool_call_id}"
-            run = partial(ctx.tool_manager.toolset.call_tool, self.tool, self._args, ctx, tool)
-            await self.make_try(label, lambda: current_context().host(run(), key=key), self.dump)
+            host_key = f"{run_of(ctx).label} {ctx.tool_call_id}"
+            call_tool = partial(ctx.tool_manager.toolset.call_tool, self.tool, self._args, ctx, tool)
+            await self.make_try(label, lambda: current_context().host(call_tool(), key=host_key), self.dump)
             # Pydantic AI does not see this try, so count it as the first pass did.
             ctx.usage.tool_calls += 1
         elif step_records(label, call := [[run_of(ctx).label, ctx.tool_call_id]]):
@@ -377,14 +397,15 @@ async def _tool_step(
     run, guards = run_of(ctx), guards_of(ctx)
     if guards is None:
         return await _step(name, call, body, settings, run.deps, changes, user_call=user_call)
+    # This counts the try, and returns a function that sets the idempotency key from inside the step.
     assign_key = guards.next_key(name, to_jsonable_python(arguments, serialize_unknown=True, bytes_mode="base64"))
 
     async def keyed() -> Any:
         assign_key()
         return await body()
 
-    step = partial(_step, name, call, keyed, settings, run.deps, changes, user_call=user_call)
-    stored = await guards.make_try(name, step, dump=_result_in)
+    run_step = partial(_step, name, call, keyed, settings, run.deps, changes, user_call=user_call)
+    stored = await guards.make_try(name, run_step, dump=_result_in)
     # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own result.
     if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURN_KINDS:
         run.transcript.skip_result(ctx.tool_call_id)
@@ -472,10 +493,17 @@ async def _step(
     content: object = None,
     user_call: UserCall | None = None,
 ) -> Any:
-    """Execute or replay `body` as a step, and return its result.
+    """Execute or replay `body` as a step, and return its result. Any error of `body` is raised with its own type.
 
-    Changes to `deps` are repeated on replay. With `changes`, so are those to the rest of the `RunContext`. See
-    `as_step` for the other arguments.
+    Args:
+        name: the name of the step.
+        call: the call value.
+        body: does the step's work.
+        settings: the step's options, such as `retry`.
+        deps: the agent's dependencies, whose changes are repeated on replay; None to track none.
+        changes: does the same for the rest of the `RunContext`; None to track nothing there.
+        content: data that tells apart concurrent steps with the same `name` and `call`.
+        user_call: describes a tool call, for the key of a limit.
     """
     was_executed = False
 

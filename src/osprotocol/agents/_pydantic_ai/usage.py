@@ -54,9 +54,11 @@ def metered(usage: RunUsage, added: dict[str, Any]) -> Iterator[None]:
     object's class is swapped for a subclass that reports each change to the current task's meter.
     """
     # `added` may already hold the usage of earlier tries.
+    # @@SKIP
     before, meter = as_usage(added), _Meter(usage, added)
     token = _meter.set(meter)
     _step_count_by_usage_id[id(usage)] += 1
+    # The first step to arrive swaps the class, and the last to leave restores it.
     if _step_count_by_usage_id[id(usage)] == 1:
         usage.__class__ = _reporting_subclass(cast(Any, type(usage)))
     try:
@@ -87,6 +89,7 @@ def _reporting_subclass(base: Any) -> Any:
     def set_attribute(self: RunUsage, name: str, value: Any) -> None:
         meter = _meter.get()
         if meter is not None and meter.usage is self and isinstance(value, int | float | Decimal):
+            # Note the difference between the field's new and old values. The old one may be None.
             meter.added[name] = meter.added.get(name, 0) + value - (getattr(self, name, 0) or 0)
         base.__setattr__(self, name, value)
 
@@ -142,15 +145,17 @@ def spend_response(step: CurrentStep, response: ModelResponse) -> None:
         meter.spent.incr(RunUsage(input_tokens=usage.input_tokens, output_tokens=usage.output_tokens, cost=usd))
 
 
-def _spend_uncharged(rest: RunUsage) -> None:
+def _spend_uncharged(uncharged: RunUsage) -> None:
     """Charge the usage that a step has added but `spend_response` has not seen.
 
     It comes from delegates without `Durable`, whose requests show only in the shared usage object.
     """
-    if rest.total_tokens > 0:
-        usd = None if rest.cost is None else max(float(rest.cost), 0)
-        input_tokens, output_tokens = max(rest.input_tokens, 0), max(rest.output_tokens, 0)
+    if uncharged.total_tokens > 0:
+        usd = None if uncharged.cost is None else max(float(uncharged.cost), 0)
+        input_tokens, output_tokens = max(uncharged.input_tokens, 0), max(uncharged.output_tokens, 0)
+        # The text stands in for the model's name, which is unknown here.
         spend(current_step(), "of a delegate", input_tokens=input_tokens, output_tokens=output_tokens, usd=usd)
 
 
+# Fail on import with a version of Pydantic AI for which metering does not work.
 require_internal(_is_metering_supported(), "pydantic-ai-slim", "a RunUsage whose changes can be observed")

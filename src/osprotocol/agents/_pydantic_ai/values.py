@@ -37,6 +37,8 @@ class TypePreservingCodec(DurabilityCodec):
     """
 
     def dump(self, tp: Any, value: Any) -> Any:
+        # `tp` is the declared type of `value`. `CallToolResult` wraps a tool's outcome, and has `result` if it
+        # returned.
         result = getattr(value, "result", None) if tp is CallToolResult else None
         if result is None or type(result) in (str, int, bool):
             return JSON_CODEC.dump(tp, value)
@@ -75,6 +77,7 @@ class OperationCodec(StepCodec[Any]):
     def dump_error(self, error: Exception) -> Any:
         """Return an error of Pydantic AI as JSON data, or None to store any other error in the default way."""
         name = type(error).__name__
+        # `load_error` finds the class by its name in `exceptions`, which lacks a user's own subclasses.
         if not isinstance(error, _PRESERVED_ERRORS) or not hasattr(exceptions, name):
             return None
         attributes = {key: value for key, value in vars(error).items() if not key.startswith("_")}
