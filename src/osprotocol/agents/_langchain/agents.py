@@ -1,13 +1,14 @@
-"""Observes one call of a LangChain agent from outside all of its middleware.
+"""Observes one call of a LangChain agent, its *turn*, from outside all of its middleware.
 
 `Durable` is the innermost middleware, so it sees neither the tool calls that other middleware blocks nor the messages
 that it changes. Both matter: a replay must block the same calls, and the run's stream must show the conversation as
-middleware has left it. `graphs.py` therefore runs each call on a copy of the agent from `with_turn`, whose nodes and
-tool calls go through an `AgentTurn`.
+middleware has left it. So `graphs.py` gets a copy of the agent from `with_turn`, and runs it inside `AgentTurn.ending`.
+Each node of the copy goes through `AgentTurn.run_node`, and each tool call through `AgentTurn.call_tool`.
 
 An agent from ``create_agent`` is a graph with the nodes ``model`` and ``tools``, and a node for each hook of a
-middleware, such as ``NAME.after_model``. Here, the *transcript* is what the run's stream shows of the conversation
-(`_langgraph/sending.py`). It holds tool results back until middleware can no longer change them.
+middleware, such as ``NAME.after_model``. The *transcript* (`_langgraph/sending.py`) is what the run's stream shows of
+the conversation. It holds tool results back until middleware can no longer change them. A *sender* updates the
+transcript for one execution of a node.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ class AgentTurn:
 
     Args:
         content: a summary of the call's input, which distinguishes it from other calls.
-        is_resumed: whether this same turn continues after an interrupt. Otherwise, the user's code makes a new call.
+        is_resumed: whether an interrupt will be followed by more of this same turn. Otherwise, an interrupt ends the turn, and the user's code makes a new call.
 
     Attributes:
         durable: the agent's `Durable`; None until that has been called, or if the agent has none.
@@ -66,9 +67,12 @@ class AgentTurn:
     """
 
     def __init__(self, content: Any, *, is_resumed: bool) -> None:
-        outer = sender.get()
-        self._is_in_node = outer is not None and outer.is_step and current_requested_call.get() is None
-        self.transcript = outer.transcript if outer is not None and self._is_in_node else GraphTranscript()
+        outer_sender = sender.get()
+        # An agent that runs inside a tool call of the node gets a transcript of its own.
+        self._is_in_node = outer_sender is not None and outer_sender.is_step and current_requested_call.get() is None
+        self.transcript = (
+            outer_sender.transcript if outer_sender is not None and self._is_in_node else GraphTranscript()
+        )
         self._postponed_updates: list[Callable[[], None]] = []
         self.durable: Any = None
         self.is_resumed = is_resumed
@@ -102,6 +106,7 @@ class AgentTurn:
         try:
             yield
         except BaseException:
+            # This also sends the results of finished calls whose node has not returned.
             self.transcript.stop()
             raise
         if not (self._is_interrupted and self.is_resumed):
@@ -118,7 +123,9 @@ class AgentTurn:
         try:
             with (
                 setting(current_turn, self),
+                # An agent that runs inside a tool must not inherit the guards of that tool call.
                 setting(tool_guards, None),
+                # `node_sender` hears only models that are set to stream, and `sender` hears all models.
                 setting(node_sender, this_sender),
                 setting(sender, this_sender if this_sender.is_step else None),
             ):
@@ -147,6 +154,7 @@ class AgentTurn:
         if self.transcript.stream or is_early_hook:
             # The key names the parts of a message that no step has streamed, such as one that middleware has written.
             key = digest_of([self._content, metadata["langgraph_step"], [*messages_in(update)][-1:]])
+            # `settle` makes the stream match the messages in the node's update.
             self._postponed_updates.append(partial(this_sender.settle, update, (step_name(name), key)))
             if self.transcript.stream:
                 self._apply_postponed_updates()
@@ -166,6 +174,7 @@ class AgentTurn:
         """
         with suppress(InvalidValueError):
             digest = digest_of(GraphCodec().dump(loaded))
+            # This is not a tool call. The record only keeps the digest in the journal; None is its arguments.
             record = CallRecord.in_code(self._content, config["configurable"].get("thread_id"), name, None)
             if loaded and not record.fields:
                 record.update_after_replay(digest=digest)
@@ -192,6 +201,7 @@ class AgentTurn:
             return rejection_message(request, record.fields["blocked"])
         guards = ToolGuards(record, request, execute, self.durable)
         try:
+            # If this call fails, `parallel` holds the error back until the running steps of the other calls have ended.
             result = await self._calls.parallel.run(
                 partial(guards.pass_through, middleware), record, guards.control_flow_errors
             )
@@ -201,9 +211,11 @@ class AgentTurn:
             self.transcript.note_finished(result if guards.has_recorded_answer else None)
             raise
         except GraphBubbleUp:
+            # After the interrupt, the call begins again and must find the same record.
             self._calls.put_back(call, record)
             raise
         self.transcript.note_finished(result)
+        # The transcript, above, and the checkpointer keep the result in case the graph stops before the node returns.
         return note_result(request.runtime.config, result)
 
 
@@ -270,6 +282,7 @@ def with_turn(graph: Pregel, content: Any) -> Pregel:
     if graph.nodes["tools"].bound is not tools:
         copied.nodes = matching_nodes(copied)
     vars(copied)[_TURN_ATTRIBUTE] = turn
+    # Warn of searches in vector stores that are made outside a step.
     watch_embeddings()
     return copied
 
@@ -279,6 +292,7 @@ def with_guards(durable: Any, tools: ToolNode) -> ToolNode:
 
     The agent's other nodes are steps there, and need no wrapper. See `_langgraph/handover.py`.
     """
+    # None: the input summary only serves `run_node`, which is not used here.
     turn = AgentTurn(None, is_resumed=True)
     turn.register_durable(durable, stream=False)
     return _wrap_tool_node(turn, tools)

@@ -40,12 +40,13 @@ class EventRecorder(BaseCallbackHandler):
         messages: the prompt, if this is the step of a model. It is not stored, because a replay has it too.
 
     Attributes:
-        stored: the events as JSON, for the codec `EffectsCodec`, which also fills this list on replay. Each has a
+        stored: the events as JSON. The step's `EffectsCodec` stores this list, and fills it on replay. Each has a
             ``kind``, ``data``, and the number of its ``run``. The list stays empty if there is no listener.
         _number_by_run: the number of each run, which is the index of its first event. Run ids differ in each pass.
         _manager: a callback manager that has only the listeners.
     """
 
+    # LangChain is to call this handler directly, and not in a thread pool.
     run_inline = True
 
     def __init__(self, config: Any, messages: list[list[BaseMessage]] | None = None) -> None:
@@ -82,6 +83,7 @@ class EventRecorder(BaseCallbackHandler):
 
     def on_chat_model_start(self, serialized: Any, messages: Any, *, run_id: UUID, **kwargs: Any) -> None:
         name = kwargs.get("name") or (serialized or {}).get("name")
+        # Only the step of a tool stores prompts, which are those of the models that the tool calls.
         self._record_start("model", run_id, name, None if self._messages else messages, kwargs)
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
@@ -125,6 +127,7 @@ class EventRecorder(BaseCallbackHandler):
         self._add(kind, run_id, start)
 
     def _add(self, kind: str, run_id: UUID, data: Any) -> None:
+        """Record an event. Its ``run`` is None if the recorder has not seen that run start."""
         add_event(self.stored, kind, data, run=self._number_by_run.get(run_id))
 
     async def replay(self, emit_delta: Callable[[Any], None] | None = None) -> None:
@@ -135,18 +138,22 @@ class EventRecorder(BaseCallbackHandler):
         """
         if not self.has_listeners:
             return
-        run_by_number: dict[int, Any] = {}
+        manager_by_run_number: dict[int, Any] = {}
         for event in self.stored:
-            kind, number = event["kind"], event["run"]
+            kind, run_number = event["kind"], event["run"]
             data = _VALUES.load(event["data"])
             if kind in ("model", "tool"):
-                run_by_number[number] = await self._replay_start(kind, data, run_by_number.get(data["parent"]))
+                manager_by_run_number[run_number] = await self._replay_start(
+                    kind, data, manager_by_run_number.get(data["parent"])
+                )
             elif kind == "custom":
-                await self._manager.on_custom_event(**data, run_id=getattr(run_by_number.get(number), "run_id", None))
+                await self._manager.on_custom_event(
+                    **data, run_id=getattr(manager_by_run_number.get(run_number), "run_id", None)
+                )
             elif kind == "delta" and emit_delta is not None:
                 emit_delta(data)
-            elif number in run_by_number:
-                await _emit_event(run_by_number[number], kind, data)
+            elif run_number in manager_by_run_number:
+                await _emit_event(manager_by_run_number[run_number], kind, data)
 
     async def _replay_start(self, kind: str, start: dict[str, Any], parent: Any) -> Any:
         """Emit the start of a model or tool run, and return LangChain's manager for that run's further events."""
@@ -164,21 +171,22 @@ class EventRecorder(BaseCallbackHandler):
         return runs[0]
 
 
-async def _emit_event(run: Any, kind: str, data: Any) -> None:
+async def _emit_event(run_manager: Any, kind: str, data: Any) -> None:
     """Emit a stored event, other than a start, through the manager of its run."""
     match kind:
         case "chunk":
-            await run.on_llm_new_token(data.content, chunk=ChatGenerationChunk(message=data))
+            await run_manager.on_llm_new_token(data.content, chunk=ChatGenerationChunk(message=data))
         case "protocol":
-            await run.on_stream_event(data)
+            await run_manager.on_stream_event(data)
         case "answer":
-            await run.on_llm_end(load_result(data))
+            await run_manager.on_llm_end(load_result(data))
         case "model-error":
-            await run.on_llm_error(RuntimeError(data))
+            await run_manager.on_llm_error(RuntimeError(data))
         case "output":
-            await run.on_tool_end(data)
+            await run_manager.on_tool_end(data)
+        # The remaining kind is ``tool-error``. Only the text of an error is stored, so its type is lost.
         case _:
-            await run.on_tool_error(RuntimeError(data))
+            await run_manager.on_tool_error(RuntimeError(data))
 
 
 def add_event(events: list[Any], kind: str, data: Any, **extra_fields: Any) -> None:

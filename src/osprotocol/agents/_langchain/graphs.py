@@ -4,9 +4,15 @@ LangGraph reads the *thread*, which is the conversation saved in the checkpointe
 middleware runs. A replay would thus see a changed thread and add the input again. There is no hook at that point, so
 `install` patches the public methods of `Pregel`, the base class of all graphs. Outside runs, they work as before.
 
-In hosted code, each call runs on a copy of the user's graph (`_GraphCall`). The copy's checkpointer is a `ThreadSaver`,
-which reads and writes the user's checkpointer in steps. If the user has none, it is a `ScratchSaver`, which lives in
-memory, so that the run can ask people about an interrupt and then resume the graph.
+In hosted code, each call runs on a copy of the user's graph (`_GraphCall`), with a stand-in checkpointer:
+
+- If the user has a checkpointer, a `ThreadSaver` reads it in a step, keeps new checkpoints in memory, and writes them
+  in steps at the end.
+- Otherwise a `ScratchSaver` keeps them in memory, so that the run can ask people about an interrupt and then resume the
+  graph. Its base class, `TemporarySaver`, marks every in-memory checkpointer that an adapter has made.
+
+A *turn* (`AgentTurn` in `agents.py`) watches the nodes and tool calls in one call of an agent. Only agents with
+middleware around their tool calls get a turn.
 """
 
 from __future__ import annotations
@@ -73,7 +79,7 @@ class _GraphCall:
         graph: the copy on which the call runs.
         thread: the stand-in for the user's checkpointer. It is None if there is no checkpointer, or if release 0.1,
             which used the checkpointer directly, began the `ctx.host`.
-        _scratch: the temporary checkpointer of a graph that has none; otherwise None.
+        _scratch: the stand-in for a graph without a checkpointer; otherwise None.
         _rounds: how many times the graph has stopped at interrupts.
     """
 
@@ -87,6 +93,7 @@ class _GraphCall:
             self.thread = ThreadSaver(graph.checkpointer, delta_channels_of(graph), self._content)
         saver = self.thread or self._scratch or graph.checkpointer
         self.graph = graph.copy({"checkpointer": saver, "store": graph.store and StepStore(graph.store)})
+        # A graph that is not an agent comes back unchanged.
         self.graph = with_turn(self.graph, self._content)
         self.graph.__dict__[_IS_COPY_ATTRIBUTE] = True
 
@@ -111,11 +118,13 @@ class _GraphCall:
             return graph_input
         configurable = _configurable_of(self.graph, self._config)
         if "thread_id" in configurable:  # Without an id, LangGraph raises its own error later.
+            # The read is made for its effects: it sets `thread.id`, and adds to `thread.questions`.
             await self.thread.aget_tuple(
                 {"configurable": {**configurable, "thread_id": str(configurable["thread_id"])}}
             )
             graph_input = with_input_ids(graph_input, message_keys(self.graph), str(self.thread.id))
-        # A thread has stopped at interrupts, so each answer must be matched to its question.
+        # Some thread that this pass has read, perhaps this one, waits at interrupts. `matching_nodes` wraps each node
+        # so that an ``interrupt()`` gets only the answer to its own question.
         if self.thread.questions:
             self.graph.nodes = matching_nodes(self.graph)
         return self.thread.with_saved_interrupt_ids(graph_input)
@@ -133,6 +142,7 @@ class _GraphCall:
                 return Command(resume=await ask_for_answers(interrupts, self._rounds, self._content, ApprovalConfig()))
             warn("an agent stopped at an interrupt, and nobody is asked, since an earlier release began its call")
         await self.save()
+        # These are the interrupts at which this very call has stopped.
         if self.thread is not None and self.thread.interrupts:
             warn(
                 "an agent with a checkpointer stopped at an interrupt, and nobody is asked unless your code does it "
@@ -141,7 +151,10 @@ class _GraphCall:
         return None
 
     async def save(self, *, has_failed: bool = False) -> str | None:
-        """Write the new checkpoints to the user's checkpointer, and return the last one's id, or None if none."""
+        """Write the new checkpoints to the user's checkpointer, and return the last one's id, or None if none.
+
+        `has_failed` gives the writing steps another identity, so that a retry of the run does not reuse them.
+        """
         return None if self.thread is None else await self.thread.save(has_failed=has_failed)
 
 
@@ -152,8 +165,8 @@ _IS_COPY_ATTRIBUTE = "_osprotocol_copy"
 def _needs_copy(graph: Pregel, config: Any) -> bool:
     """Return whether a call of a graph needs a `_GraphCall`.
 
-    It does if hosted code calls a user's graph that has not been prepared yet, and that does not inherit the
-    checkpointer of an enclosing graph.
+    It does in hosted code, except if the graph already has a stand-in checkpointer, runs nested in a node of another
+    graph whose checkpointer it inherits, or is given a checkpointer in its config.
     """
     if not is_hosted():
         return False
@@ -211,6 +224,7 @@ def _wrap_ainvoke(invoke: Callable[..., Any]) -> Callable[..., Any]:
             try:
                 return await invoke(self, input, config, **options)
             except GraphInterrupt as stop:
+                # With this mark, a tool's step can reject the interrupt of an agent that runs inside the tool.
                 setattr(stop, FROM_GRAPH_ATTRIBUTE, running_step() is not None)
                 raise
         call = _GraphCall(self, config, input)
@@ -219,6 +233,7 @@ def _wrap_ainvoke(invoke: Callable[..., Any]) -> Callable[..., Any]:
             try:
                 result = await invoke(call.graph, next_input, **call.options(options))
             except asyncio.CancelledError:
+                # Give each unanswered tool call a result before saving, or providers would reject the thread.
                 await save_stopped(call.graph)
                 raise
             except Exception:
@@ -234,7 +249,11 @@ def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
     """Return the replacement for `Pregel.astream`, which LangGraph's `ainvoke` calls too."""
 
     async def chunks(graph: Pregel, input: Any, config: Any, options: dict[str, Any]) -> AsyncIterator[Any]:
-        """Stream a call on a copy of the graph, resume it after interrupts, and save its thread."""
+        """Stream a call on a copy of the graph, resume it after interrupts, and save its thread.
+
+        The thread is saved however the stream ends: by `finish_or_resume` normally, by `write_unfinished` if the stream
+        is abandoned, by `save_stopped` after a cancel, and by `save` after an error.
+        """
         call = _GraphCall(graph, config, input)
         next_input = await call.prepare_input(input)
         thread = call.thread
@@ -243,7 +262,8 @@ def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
                 async with aclosing(in_turn(call.graph, next_input, **call.options(options))) as source:
                     async for chunk in source:
                         if thread is not None:
-                            # While the code holds a chunk, it may read the thread, or never ask for the next chunk.
+                            # The code may now read the thread, or never ask for the next chunk. `suspend` pauses
+                            # nothing: until `proceed`, another read of the thread first writes our checkpoints.
                             thread.suspend()
                         try:
                             yield chunk
@@ -269,10 +289,12 @@ def _wrap_astream(stream: Callable[..., Any]) -> Callable[..., Any]:
                 return
 
     async def in_turn(graph: Pregel, input: Any, config: Any, **options: Any) -> AsyncGenerator[Any]:
-        """Call the original `astream`, inside an `AgentTurn` (`agents.py`) if the graph is an agent."""
+        """Call the original `astream`, within the graph's turn if it can have one."""
+        # The copy in a `_GraphCall` already has its turn. A nested agent, or an agent in a step, gets a turn here.
         if turn_of(graph) is None:
             graph = with_turn(graph, content_of_input(input))
         turn = turn_of(graph)  # This is still None if the graph is not an agent.
+        # At the end, `ending` streams the tool results that the turn has held back.
         with nullcontext() if turn is None else turn.ending():
             async with aclosing(stream(graph, input, config, **options)) as source:
                 async for chunk in source:
@@ -299,6 +321,7 @@ def _call_for_thread_access(graph: Pregel, config: Any) -> _GraphCall | None:
     An access from workflow code outside `ctx.host` causes a warning.
     """
     has_thread = isinstance(graph.checkpointer, BaseCheckpointSaver)
+    # `OwnCode` means that workflow code is running, and not a step.
     if has_thread and isinstance(running.get(), OwnCode) and not is_hosted():
         _warn_of_access()
     return _GraphCall(graph, config) if has_thread and _needs_copy(graph, config) else None
@@ -333,11 +356,11 @@ def _wrap_abulk_update_state(update: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(update)
     async def abulk_update_state(self: Pregel, config: Any, *args: Any, **options: Any) -> Any:
         call = _call_for_thread_access(self, config)
-        saved = await update(self if call is None else call.graph, config, *args, **options)
-        if call is None or (id := await call.save()) is None:
-            return saved
+        saved_config = await update(self if call is None else call.graph, config, *args, **options)
+        if call is None or (checkpoint_id := await call.save()) is None:
+            return saved_config
         # A replay generates a new checkpoint id, so return the id that was really saved.
-        return {**saved, "configurable": {**saved["configurable"], "checkpoint_id": id}}
+        return {**saved_config, "configurable": {**saved_config["configurable"], "checkpoint_id": checkpoint_id}}
 
     return abulk_update_state
 
@@ -347,6 +370,7 @@ def _wrap_sync_method(method: Callable[..., Any]) -> Callable[..., Any]:
 
     @wraps(method)
     def warning(self: Pregel, *args: Any, **options: Any) -> Any:
+        # A `TemporarySaver` is rebuilt in each pass, so repeating an access to it does no harm.
         if isinstance(running.get(), OwnCode) and not isinstance(self.checkpointer, TemporarySaver):
             _warn_of_access()
         return method(self, *args, **options)

@@ -1,10 +1,12 @@
 """Supervises a tool call on its way through the middleware of a LangChain agent.
 
-The order is `ToolGuards.pass_through`, which `agents.py` calls, then the outer middleware, `Durable`, any inner
-middleware, `ToolGuards.execute`, and the tool. `Durable` applies the policy, and makes each *try* of the call a step.
-The base class in `agents/_guards.py` records what the outer middleware (the *guards*) does, so that a replay yields the
-same result. If the guards block a call on replay that they had let through, the context variable `objection` from
-that file holds their reason.
+The order is `ToolGuards.pass_through`, which `agents.py` calls, then the outer middleware (the *guards*), `Durable`,
+any inner middleware, `ToolGuards.execute`, and the tool. Each time that the guards call `Durable` is a *try*: `Durable`
+applies the policy, asks `ToolGuards.blocks_try`, and makes a step.
+
+The base class in `agents/_guards.py` stores the tries and the guards' *answer* (what they return or raise) in the
+call's record, so that a replay yields the same result. If the guards skip a recorded try on replay, it calls
+`ToolGuards.replay`. Meanwhile, the context variable `objection` holds their reason; otherwise it is None.
 
 This module also fails the run if middleware would get around the policy: inner middleware by changing a call after its
 check, or outer middleware by running the tool itself.
@@ -42,10 +44,11 @@ class ToolGuards(Guards):
         record: the record of the call.
         request: the request as ``ToolNode`` has made it, before any middleware.
         execute: runs the tool, without middleware.
-        durable: the agent's `Durable`, or None if it has not been called yet. It sets the attribute when it is.
+        durable: the agent's `Durable`, or None if it has not been called yet. `Durable` then assigns it itself.
     """
 
     control_flow_errors = (GraphBubbleUp,)
+    """LangGraph's interrupts and jumps, which leave the call unfinished and are not stored as an answer."""
 
     def __init__(self, record: CallRecord, request: Any, execute: Callable[..., Any], durable: Any) -> None:
         super().__init__(record, request.tool_call["name"])
@@ -101,10 +104,11 @@ class ToolGuards(Guards):
     async def replay(self, label: str, answer: Any) -> None:
         """Replay a try that the guards have skipped, by calling `Durable` directly with the original request.
 
-        `objection` is set meanwhile, so that the tool is not executed. A try whose request middleware had changed
+        `objection` is set meanwhile, so that the tool is not executed. `label` is the try's `try_label`. A try with a changed request
         cannot be rebuilt, and is left out.
         """
         if self.durable is not None and label == try_label(self._request):
+            # The reason is the text that the guards have returned instead, or else a standard text.
             reason = next((str(message.text) for message in messages_in(answer)), BLOCKED)
             with setting(objection, reason):
                 await self.durable.awrap_tool_call(self._request, self.execute)
@@ -145,6 +149,7 @@ class _BypassDetector(BaseCallbackHandler):
 
     def on_tool_start(self, serialized: Any, input_str: str, **kwargs: Any) -> None:
         if (
+            # `Durable` has let nothing through, and yet this call's tool starts, outside any step.
             allowed_call.get() is None
             and serialized["name"] == self._guards.tool
             and isinstance(running.get(), OwnCode)

@@ -4,6 +4,9 @@ Other code inspects the class and the fields of a model, so a wrapper object wou
 copies the model into a generated subclass with the mixin `_DurableModelMixin`. In hosted code, the mixin's `agenerate`
 and `astream` run the original method as a step, through `_call_model_in_step`. Inside another step, they call it
 directly, and only report its cost and stream its text. `Durable` does this to its agent's model for each request.
+
+A *sender* (`NodeSender` in `_langgraph/sending.py`) turns a model's output into parts of the run's stream. The
+*transcript* remembers what was sent, as one *draft* per response, so that middleware's changes can replace it.
 """
 
 from __future__ import annotations
@@ -163,9 +166,10 @@ class _DurableModelMixin:
         # results the prompt delivers.
         call = list(map(_answered_call_ids, messages))
         name = step_name_of(kwargs.get("metadata"), "model")
+        # There is no context inside another step, or outside a run.
         if workflow_context() is None:
             return await ask()
-        if is_old_journal() and not _is_prompted.get():  # Release 0.1 made no step of such a call.
+        if is_old_journal() and not _is_prompted.get():  # Old releases only: 0.1 made no step of this call.
             return await ask()
         events = EventRecorder({**kwargs, "callbacks": callbacks}, messages)
         stored = await _call_model_in_step(self, name, call, answer, messages, events)
@@ -173,7 +177,7 @@ class _DurableModelMixin:
             return load_result(stored)
         if not isinstance(stored, list):  # A person has supplied the result of an interrupted step.
             stored = [[AIMessage(str(stored))]]
-        # Old releases stored only the messages, as one list per prompt.
+        # A person's result, like that of an old release, is only the messages, as one list per prompt.
         return LLMResult(
             generations=[[ChatGeneration(message=message) for message in candidates] for candidates in stored]
         )
@@ -224,6 +228,7 @@ class _DurableModelMixin:
         # turn them into events.
         async def played() -> Any:
             chunks = [chunk async for chunk in self.astream(input, config, **kwargs)]
+            # The real call has had its callbacks. The key tells `warnings.py` that the stand-in needs no step.
             quiet = {"callbacks": [], "metadata": {STORED_RESPONSE_KEY: True}}
             return await _Player(chunks=chunks).astream_events(input, quiet, version=version)
 
@@ -275,13 +280,16 @@ async def _call_model_in_step(
     content = [str(model_name), *map(content_of, messages)]
     agent_sender = _enable_node_sender(model)
     # Look the record up first, because the lookup is for the next step of this task.
-    recorded = None if agent_sender is None else record_of(name, call, content)
+    step_record = None if agent_sender is None else record_of(name, call, content)
     try:
+        # The step calls `expose` if workflow code will see its tokens early. That code's next operation then waits for
+        # the step to end, since a replay has the tokens only from its record.
         with exposing() as expose:
             stored = await as_step(
                 name,
                 call,
                 body,
+                # The codec stores this list with the outcome, and fills it again on replay.
                 codec=EffectsCodec(events=events.stored),
                 settings=_options_of(model).settings,
                 raises=(Exception,),
@@ -293,8 +301,8 @@ async def _call_model_in_step(
         raise
     if is_replayed:
         await events.replay()
-        if agent_sender is not None and recorded is not None:
-            draft = agent_sender.transcript.replayed(recorded, agent_sender.drafts)
+        if agent_sender is not None and step_record is not None:
+            draft = agent_sender.transcript.replayed(step_record, agent_sender.drafts)
             if _is_stored_result(stored) and not events.is_hidden:
                 draft.set_content(said_in(load_result(stored).generations[0][0].message))
     return stored
@@ -312,11 +320,11 @@ def _enable_node_sender(model: Any) -> NodeSender | None:
     does not stream, or is not called by an agent's node.
     """
     stream = _options_of(model).stream
-    node = node_sender.get()
-    if not stream or node is None:
+    agent_sender = node_sender.get()
+    if not stream or agent_sender is None:
         return None
-    node.transcript.stream = node.transcript.stream or stream
-    return node
+    agent_sender.transcript.stream = agent_sender.transcript.stream or stream
+    return agent_sender
 
 
 @contextmanager
@@ -330,6 +338,7 @@ def _observed(model: Any) -> Iterator[None]:
         yield
         return
     stream, settings = _options_of(model)
+    # Fail the run if the model has a limit that the running step has not waited for.
     require_held_limit("model", settings.get("limit"))
     active_sender = None
     if stream:
@@ -340,6 +349,7 @@ def _observed(model: Any) -> Iterator[None]:
         active_sender = outer_sender
     # Some providers report the tokens of a streamed response only on request; see `_langgraph/stream_usage.py`.
     must_request_usage = active_sender is not None and isinstance(model, AskingForUsage)
+    # LangChain adds `sender` to the callbacks of the call, and `metering` charges its tokens to the step.
     with setting(sender, active_sender), setting(asks_for_usage, must_request_usage), metering(step):
         yield
 

@@ -2,8 +2,8 @@
 
 Besides returning a result, a tool can write to the graph's state and store, change messages in place, stream chunks,
 jump to a parent graph, or call ``interrupt()``. A replayed step does not run the tool, so `ToolStep` records all of
-this with the step's outcome and repeats it. `Durable` (`agents/langchain.py`) creates a `ToolStep` for each try, once
-the policy has allowed it.
+this with the step's outcome and repeats it. A *try* is one time that middleware passes the call on to `Durable`
+(`agents/langchain.py`). Once the policy has allowed the try, `Durable` creates a `ToolStep` and awaits `ToolStep.run`.
 
 After an ``interrupt()``, LangGraph runs the tool again from its start, which is another step. A `Visit`
 (`_langgraph/keys.py`) links these steps, so that they have the same idempotency key.
@@ -69,7 +69,7 @@ _interrupted_visits: WeakKeyDictionary[Context, dict[str, list[Visit]]] = WeakKe
 class _HandledError(Exception):
     """The stored form of a tool's error that the tool or a middleware had turned into a result.
 
-    The step raises such an error anyway, so that it is retried. If the last try fails too, `ToolStep.run` catches this
+    The step raises such an error anyway, so that it is retried. If no retry is left, `ToolStep.run` catches this
     exception, and gives the model the result in `outcome`.
     """
 
@@ -89,7 +89,7 @@ class ToolStep(EffectsCodec):
         settings: the options of the step.
 
     Attributes:
-        _handover: set if `run_graph` has handed this call over to `Durable` (`_langgraph/handover.py`); otherwise None.
+        _handover: the options of `run_graph`, if it has moved this call out of its node's step to wait for people or a limit (`_langgraph/handover.py`); otherwise None.
         _events: the callback events.
         _graph_effects: the effects on the graph, in order. Their kinds are ``state``, ``messages``, and ``custom`` for
             a streamed chunk.
@@ -132,6 +132,8 @@ class ToolStep(EffectsCodec):
         visit = interrupted_visits.pop(0) if interrupted_visits else Visit()
         visit.prepare(name, identity, content)
         try:
+            # The step calls `expose` before workflow code sees any of its output. That code's next operation then waits
+            # for the step to end, since a replay has the output only from its record.
             with exposing() as expose:
                 outcome = await as_step(
                     name,
@@ -150,10 +152,12 @@ class ToolStep(EffectsCodec):
             await self._replay_effects()
             raise
         await self._replay_effects()
+        # Old releases only: note that the tool's MCP server, if it has one, was used.
         note_finished_call(server_of(self._request.tool))
         if not isinstance(outcome, dict) or not outcome.keys() & {"result", "interrupt", "parent"}:
             # A person has supplied the result of an interrupted step.
             return ToolMessage(str(outcome), tool_call_id=call["id"], name=call["name"])
+        # This adopts the stored idempotency key, and stops the run if the tool has ignored a person's answer.
         visit.load(outcome)
         if outcome.get("sent"):  # Old releases only: the writes to the state were part of the outcome.
             self._configurable[SEND](outcome["sent"])
@@ -165,6 +169,7 @@ class ToolStep(EffectsCodec):
 
     def _result_or_interrupt(self, outcome: dict[str, Any]) -> Result:
         """Return the result in a step's outcome, or raise its interrupt."""
+        # `answers` is set only while a node is resumed after an interrupt; see `_langgraph/answers.py`.
         if (answers := current_answers.get()) is not None:
             # Only the step knows which answers it has used, so the node must not check for unused ones.
             answers.is_checked = True
@@ -209,33 +214,41 @@ class ToolStep(EffectsCodec):
             visit.guard.unused_answers = answers.unused
         has_retries = bool(self._settings.get("retry"))
         # Only retries and limits depend on the errors that a tool or middleware handles.
-        errors = _ErrorWatcher() if has_retries or self._settings.get("limit") else None
+        error_watcher = _ErrorWatcher() if has_retries or self._settings.get("limit") else None
         try:
             with (
+                # After a cancel, stop the nodes of any graph that the tool runs in a thread.
                 stopping_nested_nodes(),
                 self._keyed(enter, visit),
                 self._events.recording(expose),
                 noting_writes(self._store_writes),
                 self._recording_message_changes(),
-                self._recording_request(errors, expose) as request,
+                self._recording_request(error_watcher, expose) as request,
             ):
+                # For an MCP tool, this warns if the session with its server is not the earlier one.
                 result = await call_checking_session(server_of(request.tool), partial(self._handler, request))
         except ParentCommand as jump:
             return {"parent": jump.args[0]}
         except GraphInterrupt as stop:
+            # `graphs.py` marks the interrupts of a graph that runs inside a step.
             if getattr(stop, FROM_GRAPH_ATTRIBUTE, False):
                 problem = "runs an agent that stops at an interrupt; name it in Durable(agents=[...])"
                 raise WorkflowDefinitionError(self._request.tool_call["name"], problem) from None
             if answers is not None:
+                # Warn, or eventually fail, if the tool asks again without having used its answer.
                 answers.check()
             self._interrupt = stop
             (question,) = stop.args[0]
             return {"interrupt": question.value, "schema": question.response_schema, **visit.dump()}
         outcome = {"result": _with_message_ids(result), **visit.guard.dump(is_interrupted=False)}
         # The error has become a result. Raise it anyway if the step must see it, to retry or to pause its limit.
-        if errors is not None and errors.last is not None and (has_retries or asks_to_pause(errors.last)):
-            self._handled = errors.last, outcome
-            raise errors.last
+        if (
+            error_watcher is not None
+            and error_watcher.last is not None
+            and (has_retries or asks_to_pause(error_watcher.last))
+        ):
+            self._handled = error_watcher.last, outcome
+            raise error_watcher.last
         return outcome
 
     @contextmanager
@@ -250,9 +263,10 @@ class ToolStep(EffectsCodec):
             visit.enter()
             yield
             return
-        key = self._handover.key
-        agent_step().use_keys(lambda: key)
+        idempotency_key = self._handover.key
+        agent_step().use_keys(lambda: idempotency_key)
         enter()
+        # `keyed` calls `visit.enter`. The empty dict says that no call names are reserved from earlier executions.
         with NodeCalls(visit, {}).keyed(), metering(current_step()):
             yield
 
@@ -264,12 +278,12 @@ class ToolStep(EffectsCodec):
         `errors`, if given, watches the tool.
         """
         runtime = self._request.runtime
-        original = runtime.config["configurable"]
+        original_configurable = runtime.config["configurable"]
 
         def send(writes: list[tuple[str, Any]]) -> None:
             if tool_writes := state_writes(writes):
                 self._graph_effects.append({"kind": "state", "data": _VALUES.dump(tool_writes)})
-            original[SEND](writes)
+            original_configurable[SEND](writes)
 
         def write(chunk: Any) -> None:
             expose()
@@ -284,19 +298,26 @@ class ToolStep(EffectsCodec):
         # A tool can also reach the stream writer through the `Runtime` in its config. Its key is private, so find it by
         # type.
         runtimes = {
-            key: value.override(stream_writer=write) for key, value in original.items() if isinstance(value, Runtime)
+            key: value.override(stream_writer=write)
+            for key, value in original_configurable.items()
+            if isinstance(value, Runtime)
         }
         require_internal(runtimes, "langgraph", "the Runtime in the config of a task")
-        saver = self._saver_for_graphs(original.get(CONFIG_KEY_CHECKPOINTER))
+        saver = self._saver_for_graphs(original_configurable.get(CONFIG_KEY_CHECKPOINTER))
         request = self._request.override(runtime=replace(runtime, stream_writer=write))
         request.runtime.emit_output_delta = emit
-        runtime.config["configurable"] = {**original, **runtimes, SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
+        runtime.config["configurable"] = {
+            **original_configurable,
+            **runtimes,
+            SEND: send,
+            CONFIG_KEY_CHECKPOINTER: saver,
+        }
         token = _errors.set(errors)
         try:
             yield request if errors is None else request.override(tool=errors.watching(request.tool))
         finally:
             _errors.reset(token)
-            runtime.config["configurable"] = original
+            runtime.config["configurable"] = original_configurable
 
     def _saver_for_graphs(self, saver: Any) -> Any:
         """Return the checkpointer for graphs that the tool calls, given that of the agent.

@@ -28,7 +28,7 @@ class DurableAgent(NamedTuple):
         model: the step options for calls of the model.
         tools: the step options for tool calls, by tool name.
         agents: the names of the tools that run a subagent.
-        guard: returns a copy of the agent's `ToolNode` that runs one call in hosted code, outside any step.
+        guard: `with_guards` of `_langchain/agents.py`. It copies the agent's `ToolNode` for a call that runs outside the node's step (`handover.py`), so that what middleware does with the call is recorded.
     """
 
     policy: Policy
@@ -40,7 +40,7 @@ class DurableAgent(NamedTuple):
     def always_asks(self, tool: str) -> bool:
         """Return whether the policy requires an approval for every call of a tool, whatever its arguments.
 
-        This is False for a policy that is a function, which is consulted only after the other middleware has run.
+        A policy that is a function is not called here, because middleware may yet change the arguments. It yields False.
         """
         return not callable(self.policy) and isinstance(rule_for(self.policy, tool, {}), Ask)
 
@@ -50,7 +50,7 @@ class DurableAgent(NamedTuple):
 
 
 class AgentChannel(UntrackedValue[Any]):
-    """A channel that never has a value, and only exists to carry `agent` into the compiled graph."""
+    """A channel that never has a value. `Durable` sets `agent` to its options, which thus reach the compiled graph."""
 
     agent: DurableAgent
 
@@ -62,7 +62,10 @@ def agent_of(graph: Pregel) -> DurableAgent | None:
 
 
 def tool_node_of(graph: Pregel) -> ToolNode | None:
-    """Return the node that runs an agent's tools, or None if there is none or it is wrapped in another runnable."""
+    """Return the node that runs an agent's tools, or None if there is none or it is wrapped in another runnable.
+
+    Do not unwrap here: `nodes.py` takes None as the sign that `_langchain/graphs.py` has already prepared the agent.
+    """
     node = graph.nodes.get("tools")
     return node.bound if node is not None and isinstance(node.bound, ToolNode) else None
 
