@@ -45,7 +45,7 @@ class Run(Generic[R_co]):
         options: its options, from the workflow's `with_options`.
     """
 
-    _index = 0  # the place of its input in the iteration order, if `start_many` was given a set
+    _index = 0  # Only for `_client/many.py`, which sorts a set of inputs and later restores their order.
 
     def __init__(
         self, workflow: Workflow[..., R_co], args: tuple[Any, ...], kwargs: dict[str, Any], engine: Engine | None = None
@@ -53,11 +53,13 @@ class Run(Generic[R_co]):
         check_workflow(workflow)
         self.workflow = workflow
         self.options = workflow.run_options
-        # Old releases only: such a call may have the form ``(input, options)``.
+        # A call that does not simply fill each parameter by position may have the old form ``(input, options)``.
+        # `start_arguments` translates that form, and returns every other call unchanged.
         if kwargs or len(args) != len(workflow.parameters._names):
             self.options, args, kwargs = _compat.start_arguments(workflow, args, kwargs)
+        # Check that the result's type can be stored now, rather than fail after the run has had its effects.
         if not workflow.output.is_checked:
-            workflow.output.check()  # not after the run has had its effects
+            workflow.output.check()
         try:
             self._data = workflow.parameters.dump(args, kwargs)
         except InvalidValueError as error:
@@ -117,16 +119,19 @@ class Run(Generic[R_co]):
         """Start the run, like `start`, but without its protection against a second or concurrent start.
 
         It is for callers that created this `Run` and share it with nobody. `_options` replaces the run's options, and
-        must already have the labels of the caller.
+        must already have the labels that `with_caller_labels` adds: inherited labels, and those of `@on_start` hooks.
         """
         from osprotocol.execution import Execution
 
+        # Step processes and the test fixture set this hook, to supply an engine where no client is connected.
         find_engine = current.engine_for_start
         engine = self._engine or (await find_engine() if find_engine else current.current_engine())
         execution: Execution[R_co] = Execution(engine, self.workflow)
         options = _options or with_caller_labels(self.workflow, self.options)
+        # The engine sends the run's later changes to `_on_update`, and `_begin` gives the handle its first state.
         update = await engine.start(self.workflow, self._data, options, execution._on_update)
         execution._begin(update)
+        # With `connection`, the run is stored in the caller's transaction, which is still open.
         execution._is_committed = options.connection is None
         # An idempotency key can return a run that has already ended.
         if update.status.is_final:

@@ -1,11 +1,18 @@
 """Provides the thread, event loop and clients that execute blocking calls when the program has no loop for them.
 
 `background` returns the process's `BackgroundLoop`, which the first call starts. It keeps one async client for each
-target (a database or server) that is in use, and `BackgroundRoute` in `routes.py` sends calls to it.
+target (a database or server) that is in use. `BackgroundRoute` in `routes.py` sends each call to that loop, where the
+call borrows a client with `BackgroundLoop.client`.
 
-Most of the module keeps that thread safe in web servers. It pauses the thread around a fork, lets a forked child start
-its own, and closes the clients at exit. It uses real threads and locks even if gevent has patched `threading`. A lock
-from `held_lock` serves as an event: one thread waits by acquiring it, and another signals by releasing it.
+Most of the module keeps that thread safe in web servers:
+
+- At a fork, `_before_fork` pauses the loop. The parent then resumes it, and the child starts its own when needed.
+- At exit, `_ExitHook` closes the clients.
+- In uWSGI's master process, `temporary_background` ends the thread after each call.
+- Under gevent, whose threads are *green* (greenlets), `unpatched` supplies real threads and locks.
+
+`held_lock` returns a lock that is already acquired, to serve as an event: one thread waits by acquiring it, and another
+signals by releasing it.
 """
 
 from __future__ import annotations
@@ -59,8 +66,8 @@ class _SharedClient:
 
     Args:
         target: the database or server to connect to.
-        release_dropped: releases the objects of freed handles. The engine calls it so that it does not follow runs for
-            their sake.
+        release_dropped: `BackgroundLoop._release_freed`. The engine calls it so that it stops following the runs whose
+            blocking handles have been freed.
 
     Attributes:
         use_count: how many calls and streams are using the client.
@@ -76,7 +83,8 @@ class _SharedClient:
         self.engine: Any = None
         self.direct: DirectStarter | None = None
         self._file_identity: tuple[int, int] | None = None
-        """The identity that the SQLite file had when it was opened, or None for other targets."""
+        """The device and inode that the SQLite file had when it was opened, or None for other targets."""
+        # Here and below, an empty `Context` keeps shared work from inheriting the context variables of one caller.
         self.opening = asyncio.get_running_loop().create_task(self._open(target), context=Context())
 
     async def _open(self, target: Target) -> Client:
@@ -84,6 +92,7 @@ class _SharedClient:
         # Open the client without registering it as the program's connected client.
         await client._open_unlisted()
         self.engine = engine_of(client)
+        # Callbacks are the user's functions such as ``on_failed``, which this engine may have to call.
         if self.engine.capabilities["callbacks"]:
             self.engine.callbacks.run_in_thread = _in_new_thread
             # If the program has its own client for this target, that client calls the workflows' declared callbacks.
@@ -96,14 +105,17 @@ class _SharedClient:
         return client
 
     def _new_direct(self, client: Client) -> DirectStarter | None:
+        """Return the fast path for PostgreSQL (no `path`) or SQLite; None if its thread cannot be started."""
         # Import here, so that a client over HTTP does not load the embedded engine.
         from osprotocol._blocking.direct import DirectStarter, SqliteDirectStarter
 
-        path, file = self.path, self._file_identity
+        path, opened_identity = self.path, self._file_identity
         if path is None:
             return DirectStarter(self.engine)
         try:
-            return SqliteDirectStarter(self.engine, NewHandleQueue(client), lambda: file_identity(path) == file)
+            return SqliteDirectStarter(
+                self.engine, NewHandleQueue(client), lambda: file_identity(path) == opened_identity
+            )
         except RuntimeError:
             # Python 3.12 cannot start the writer's thread in an `atexit` function. Starts then go through the loop,
             # which does not need that thread.
@@ -193,7 +205,8 @@ class BackgroundLoop:
     """An event loop in a real thread that does not keep the process alive, and the clients on that loop.
 
     Only that thread uses the clients. `client` and `clear_when_freed` must be called on the loop, and the other public
-    methods from other threads.
+    methods from other threads. A client is first in `_shared_by_target` and `_unclosed`, only in `_unclosed` once it is
+    replaced, and has a task in `_closing` once its last call has ended.
 
     Attributes:
         loop: the event loop.
@@ -267,7 +280,8 @@ class BackgroundLoop:
         shared.use_count += 1
         try:
             if shared.direct is not None and shared.direct.new_handles is not None:
-                # This call may delete runs, so the handles of recent starts must first begin to follow theirs.
+                # This call may delete runs. First subscribe the handles of recent direct starts to their runs, so that
+                # they keep the outcome (see `new_handles.py`).
                 await shared.direct.new_handles.follow_runs()
             # The shield keeps a cancelled call from cancelling the connection that other calls wait for.
             yield shared.opening.result() if shared.opening.done() else await asyncio.shield(shared.opening)
@@ -379,6 +393,7 @@ class BackgroundLoop:
         self.loop.call_soon_threadsafe(self.loop.stop)
         deadline = monotonic_s() + _CLOSE_TIMEOUT_S
         never_released = held_lock()
+        # Wait until only the earlier threads are left. `sys._current_frames` has a key for each live thread.
         while not self._earlier_threads.issuperset(sys._current_frames()) and monotonic_s() < deadline:
             # This is a sleep that gevent cannot turn into a switch to another greenlet.
             never_released.acquire(timeout=_POLL_S)
@@ -399,6 +414,7 @@ class BackgroundLoop:
                 paused.release()
                 resumed.acquire()  # This blocks the loop's thread until the fork is over.
 
+        # If the loop's own thread forks, it cannot wait for itself.
         if threading.get_ident() != self.thread_id:
             self.loop.call_soon_threadsafe(stop_when_idle, context=Context())
             paused.acquire(timeout=_PAUSE_TIMEOUT_S)
@@ -426,12 +442,12 @@ class BackgroundLoop:
 _backgrounds_lock = unpatched("RLock")()
 """Held while a `BackgroundLoop` is created or ended, and during a fork."""
 _backgrounds: list[BackgroundLoop] = []
-"""The backgrounds of this process, with the current one last.
+"""The background loops of this process, with the current loop last.
 
-There is a second one only if gevent has patched the process after its first blocking call.
+There is a second loop only if gevent has patched the process after its first blocking call.
 """
 _inherited: list[BackgroundLoop] = []
-"""The backgrounds of the parent process. Closing or freeing them would close the parent's connections."""
+"""The parent process's loops, kept forever: closing or freeing them would close the parent's connections."""
 _resume_locks: list[Any] = []
 """During a fork, the locks that resume the paused loops."""
 
@@ -512,6 +528,7 @@ def _after_fork_in_child() -> None:
     _inherited.extend(_backgrounds)
     _backgrounds.clear()
     _resume_locks.clear()
+    # The child has inherited the lock as held. This private method of CPython's locks resets it.
     _backgrounds_lock._at_fork_reinit()
 
 

@@ -54,13 +54,14 @@ def check_platform() -> None:
         UnsupportedPlatformError: the system is not POSIX, so no worker could execute what this process sends.
     """
     connected_client = connected()
+    # Prefer the address of the client that the program has connected, if there is such a client and it has an address.
     address = connected_client.target.url if connected_client and connected_client.target else default_address()
     if not is_server(address or ""):
         check_posix("the Celery bridge")
 
 
 def worker_records() -> dict[str, WorkerRecord]:
-    """Return the running workers by their IDs."""
+    """Return the running workers by their ids."""
     return _read(lambda reader, _: read_workers(reader))
 
 
@@ -69,7 +70,8 @@ def executing_runs(worker_id: str, label: str) -> list[ExecutingRun]:
     runs = []
     for run in _read(lambda reader, _: read_executing(reader, worker_id, label)):
         with suppress(RunNotFoundError):  # The run may have ended and been deleted meanwhile.
-            # The query leaves the arguments empty if they are stored as a large value, which needs a separate read.
+            # The query leaves the arguments empty if they are stored as a large value, which needs a separate read. A
+            # detached route has its own connection, outside any transaction of the caller.
             arguments = run.arguments or current_route(is_detached=True).call(partial(input_of, run_id=run.id))
             runs.append(run._replace(arguments=arguments))
     return runs

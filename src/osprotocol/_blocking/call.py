@@ -2,7 +2,11 @@
 
 The routes in `routes.py` create a `BlockingCall` for each call. It does more than `asyncio.run_coroutine_threadsafe`:
 it notices a loop that is blocked or closed, cancels the coroutine if the caller is interrupted, and lets other
-greenlets run under gevent. The coroutine can also send jobs back to the waiting thread, for code that must run there.
+greenlets run under gevent. The coroutine can also send *jobs* back to the waiting thread, for code that must run there,
+such as the `ask` function of `BlockingExecution.attend`.
+
+The order is: `wait` (caller) schedules `_begin` (loop), which starts the task `_execute`; `_end` then wakes the caller.
+A caller that gives up *withdraws* the call if `_begin` has not run yet, and otherwise cancels the task.
 """
 
 from __future__ import annotations
@@ -74,6 +78,7 @@ class BlockingCall(Generic[T]):
         self._context = variables.copy()
         for variable in PROPAGATED_VARIABLES:
             self._context.run(variable.set, variable.get())
+        # Pass on the caller's trace context. The empty string means that the caller has none.
         self._context.run(caller_context_override.set, caller_context() or "")
         yields_to_greenlets = is_greenlet() and not (keeps_thread is not None and keeps_thread())
         self._wakeup = _GreenletWakeup() if yields_to_greenlets else _ThreadWakeup()
@@ -130,6 +135,7 @@ class BlockingCall(Generic[T]):
             if was_woken or self._outcome:
                 continue
             if begin_timeout_s is not None:
+                # Count polls instead of reading the clock, so that a stop in a debugger can be left out.
                 if not debugger.is_stopped():
                     waited_s += _CHECK_EVERY_S
                 # The ticket is still there only if the loop has not begun the call.
@@ -168,6 +174,7 @@ class BlockingCall(Generic[T]):
 
     def _end(self, task: asyncio.Task[None]) -> None:
         """Wake the caller. If the task was cancelled or raised a `BaseException`, first record that as the outcome."""
+        # If the caller cancelled the task, nobody reads the outcome. Any other cancel means that the loop is ending.
         error = EngineClosedError() if task.cancelled() else task.exception()
         if error is not None:
             self._outcome.append((None, error))
@@ -187,6 +194,7 @@ class BlockingCall(Generic[T]):
                 future.set_result((outcome, is_error))
 
         def job() -> None:
+            # The future is already done if the call was cancelled while the job was queued.
             if not future.done():
                 try:
                     outcome, is_error = function(), False
@@ -218,7 +226,7 @@ def call_soon(loop: asyncio.AbstractEventLoop, function: Callable[[], None], var
 
 
 def reject_own_loop(thread: int | None, client_description: str) -> None:
-    """Raise `BlockingCallError` if the caller is in `thread`, whose loop would have to execute the call.
+    """Raise `BlockingCallError` if the caller is the thread with the id `thread`, whose loop would execute the call.
 
     Such a call would wait forever. `client_description` names the owner of the loop in the error message.
     """

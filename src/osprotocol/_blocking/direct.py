@@ -3,7 +3,10 @@
 Handing a start to the loop and then to the engine's writer takes longer than the commit itself. So `StartBatch.store`
 in `starts.py` first tries `DirectStarter.start`, which handles the simple case and declines all others. On PostgreSQL,
 `BlockingExecution.result` also waits for a quick result in the caller's thread, through `StartedRun.wait_briefly`.
-Whenever this module declines or gives up, the call takes the ordinary path.
+Whenever this module declines or gives up, the call takes the *ordinary path*, through the loop.
+
+The blocking handle (`handles.py`) keeps the `StartedRun`. When a call first needs the loop, the handle calls
+`StartedRun.attach` to get an async handle that *follows* the run, which means that it receives the run's changes.
 """
 
 from __future__ import annotations
@@ -61,6 +64,7 @@ class StartedRun:
         self.id = state.id
         self.result: str | None = None
         self._store, self._state = store, state
+        # A local store is SQLite, where there is no brief wait.
         self._changed = CallerWakeup() if is_new and not store.is_local else None
         """The event that the store sets when the run changes. None if `wait_briefly` is not to wait, or has waited."""
         if self._changed is not None:
@@ -78,6 +82,7 @@ class StartedRun:
         if getattr(engine, "store", None) is not self._store:
             return None
         execution = Execution(engine, workflow)
+        # Give the handle its first state, subscribe it to later changes, and then refresh it for those in between.
         execution._begin(StoredUpdate(self._store.loop_reader, self._state))
         if not self._state.is_final:
             engine.router.watch(self._state.key, execution._on_update)
@@ -101,7 +106,8 @@ class StartedRun:
         changed, self._changed = self._changed, None  # Take the event, so that no later call waits.
         if changed is None:
             return
-        # The store's listener for notifications rests while nothing needs it, and `follow` keeps it awake.
+        # The store's listener for PostgreSQL's notifications rests while nothing needs it. `store.follow` wakes the
+        # listener or keeps it awake, and returns at once.
         if store.is_resting:
             changed.set()  # Read once before waking the listener, since the run may have ended long ago.
         else:
@@ -127,6 +133,8 @@ class _StartOperation(Operation):
         self._store, self._workflow, self._start = store, workflow, start
 
     def run(self, transaction: Transaction) -> StartedRun:
+        # `accept` stores the run, or finds the run that has the idempotency key. It reads options only for their limit,
+        # and a direct start has no limit.
         state, is_new = accept(transaction, self._workflow, self._start, None)
         return StartedRun(self._store, state, is_new)
 
@@ -140,7 +148,8 @@ class DirectStarter:
     Attributes:
         commit_thread_id: the id of the thread that commits on behalf of the callers, or None if no other thread has
             done so.
-        new_handles: the queue to which the caller must add the handle of each start. None on PostgreSQL.
+        new_handles: the queue to which the caller must add the handle of each start, so that the handle soon follows
+            its run (see `new_handles.py`). None on PostgreSQL.
     """
 
     def __init__(self, engine: EmbeddedEngine) -> None:
@@ -157,7 +166,8 @@ class DirectStarter:
         """
         engine = self._engine
         declared_options = workflow.options
-        # Callbacks, tracing and an explicit actor are handled only on the loop.
+        # Functions in the options (such as callbacks), tracing, and a user for whom a server acts (`acting`) are
+        # handled only on the loop.
         needs_loop = options.has_functions or declared_options.has_functions or current_tracer() or acting.get()
         # A limit, or a transaction of the caller, may hold the start up.
         may_wait = options.limit or declared_options.limit or options.connection is not None
@@ -167,6 +177,7 @@ class DirectStarter:
         if not engine.writer.is_idle or self._lock.locked():
             return None
         with self._lock:
+            # None means that no further starter is named. `engine.person` is the operating system's user.
             start = self._commands.build(workflow, data, options, None, engine.person)
             operation = _StartOperation(self._store, workflow, start)
             if not self._commit(operation):
@@ -178,6 +189,7 @@ class DirectStarter:
 
     def _commit(self, operation: Operation) -> bool:
         """Commit the operation, which sets its `result` or `error`. Return False if it was not tried."""
+        # This bypasses the writer's queue and its group commit.
         self._store.commit_alone(operation)
         return True
 
@@ -204,6 +216,7 @@ class SqliteDirectStarter(DirectStarter):
         return bool(self._engine.writer.thread.call_and_wait(partial(self._commit_on_writer_thread, operation)))
 
     def _commit_on_writer_thread(self, operation: Operation) -> bool:
+        """Commit while no thread can fork. Return False, without trying, if the file was deleted or replaced."""
         self.commit_thread_id = threading.get_ident()
         with no_fork():
             return self._is_current() and super()._commit(operation)

@@ -3,6 +3,13 @@
 Each handle is a mirror (see `mirror.py`): it inherits methods that forward to an async object, and defines `_source` to
 supply that object on the event loop. A route (see `routes.py`) leads to the client and its loop. The client behind a
 route can change, after a fork or a close, so each `_source` rebuilds its object if that belongs to another engine.
+
+A `BlockingExecution` may be created without its async handle. Its `_source` takes the first case that applies:
+
+1. `_error` is set: the start has failed, so raise that error.
+2. `_held` has an async handle of the current engine: use it.
+3. `_started_run` is set: the *fast path* (`direct.py`) started the run without the loop, and builds the async handle.
+4. Otherwise: look the run up by id. That fails while the transaction that started the run is not committed.
 """
 
 from __future__ import annotations
@@ -43,13 +50,15 @@ R_co = TypeVar("R_co", covariant=True)
 class BlockingExecution(ExecutionMirror[R_co]):
     """The handle to a run, for code without an event loop. It has the members of `Execution`, without ``await``."""
 
+    # A handle is in one of four states, which `_source` resolves on each use:
     def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R_co] | None) -> None:
         self._bound_route = route
         self._id = run_id
         self._workflow = workflow
         self._is_committed = False
         """Whether the run is known to have been stored. If so, a missing run was deleted; if not, it is still
-        uncommitted."""
+        uncommitted. `_hold` sets it, and so do `starts.py` and `django/transactions.py` once they have stored the
+        run."""
         self._starter: DirectStarter | None = None
         """The fast path (see `direct.py`) that has started the run; None if it has not. `starts.py` sets it."""
         self._started_run: StartedRun | None = None
@@ -58,8 +67,8 @@ class BlockingExecution(ExecutionMirror[R_co]):
         """Set by `django/transactions.py` if a start that waited for a commit has failed. Using the handle then raises
         it."""
         self._held: list[Execution[R_co]] = []
-        """The async handle, once there is one. It is in a list so that the loop can drop it after this object is
-        freed."""
+        """Empty, or the async handle. Freeing an async handle unregisters it from its engine, which only the loop may
+        do, but any thread may free this object. So the route keeps this list, and empties it on the loop afterwards."""
 
     @staticmethod
     def _from_async(execution: Execution[T], route: Route) -> BlockingExecution[T]:
@@ -71,6 +80,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
 
     def _hold(self, execution: Execution[Any]) -> None:
         """Make `execution` the async handle behind this object. Call this on the loop."""
+        # The route still refers to the old list, so empty that to free the old async handle here, on the loop.
         self._held.clear()
         self._held = [execution]
         self._is_committed = True
@@ -87,7 +97,8 @@ class BlockingExecution(ExecutionMirror[R_co]):
         try:
             if self._started_run is not None and not self._held:
                 attached = await self._started_run.attach(engine_of(client), self._workflow)
-                # Check `_held` again, since another call may have set it during the await.
+                # `attached` is None if another engine started the run, before a fork or a close. Check `_held` again,
+                # since another call may have set it during the await.
                 if attached is not None and not self._held:
                     self._hold(attached)
             # There is no async handle yet, as after a start in a transaction, or it belongs to a client from before a
@@ -135,12 +146,15 @@ class BlockingExecution(ExecutionMirror[R_co]):
         # Try the fast path first, which may get a quick result without the event loop.
         started = self._started_run
         if started is not None and self._workflow is not None:
-            # After a fork or a close, the route has another starter, and the old connections must not be used.
+            # After a fork or a close, the route has another starter, and the old connections must not be used. A held
+            # async handle already follows the run, so the ordinary path below serves it.
             if self._bound_route.direct() is self._starter and not self._held:
                 began_s = monotonic_s()
                 started.wait_briefly(timeout_s)
                 remaining_s = None if timeout_s is None else timeout_s - (monotonic_s() - began_s)
             if started.result is not None:
+                # Loading may import modules and build types, whose locks a child that is forked meanwhile would
+                # inherit.
                 with no_fork():
                     output: R_co = self._workflow.output.load(started.result)
                 return output
@@ -148,7 +162,8 @@ class BlockingExecution(ExecutionMirror[R_co]):
         async def result_on_loop(client: Client) -> R_co:
             execution = await self._source(client)
             if timeout is not None:
-                # While a caller awaits the result, a failure of the run is logged at INFO instead of ERROR.
+                # `await_result` does not wait. It registers this caller, so that a failure of the run is logged at INFO
+                # instead of ERROR. `execution.result` registers itself, but `wait` does not.
                 notices = engine_of(client).notices
                 notices.await_result(self._id)
                 if not (status := await execution.wait(remaining_s)).is_final:
@@ -168,12 +183,15 @@ class BlockingExecution(ExecutionMirror[R_co]):
             raise InvalidOptionError("ask", "must be a function without 'async' for the blocking client")
 
         def call_ask(request: BlockingRequest, prompt: Any) -> None:
+            # `current_prompt` lets an answer tell `_client/attend.py` that `ask` itself has closed the request. It is
+            # set on the loop, so carry it over to this thread.
             variables = copy_context()
             variables.run(current_prompt.set, prompt)
             variables.run(ask, request)
 
         # `Execution.attend` calls this on the loop. It sends the call back to the thread that waits in this method.
         async def ask_in_caller(request: Request) -> None:
+            # The `BlockingCall` (see `call.py`) of the `_forward` below.
             caller = current_caller.get()
             assert caller is not None
             await caller.run(partial(call_ask, BlockingRequest(request, self._bound_route), current_prompt.get()))
@@ -200,6 +218,7 @@ class BlockingRequest(RequestMirror):
 
     async def _source(self, client: Client) -> Request:
         """Return the request, or a copy that answers through `client` if the request was read with another client."""
+        # The responder is the request's link to an engine, through which its methods send answers.
         responder: Any = self._request._responder
         if responder is not None and engine_of(responder) is engine_of(client):
             return self._request

@@ -3,7 +3,13 @@
 A mirror is a blocking object that forwards calls to an async object, its source. For example, ``class
 ClientMirror(Mirror, of=Client)`` gets a blocking method for each public method of `Client`, so the two cannot drift
 apart. Each call runs on the client's event loop, through a `Route`, and async objects in its result are replaced by
-their mirrors. `mirrors.py` declares the mirror classes.
+their mirrors. `mirrors.py` declares the mirror classes, and `handles.py` and `client.py` have their concrete subclasses.
+
+The return annotation of the async method selects what the blocking method returns:
+
+    Listing[...]         a `BlockingListing`, which reads each page with one call
+    AsyncIterator[...]   a generator, which reads each item with one call (`_stream`)
+    anything else        the awaited result (`Mirror._forward`)
 """
 
 from __future__ import annotations
@@ -21,7 +27,8 @@ from osprotocol.errors import ForkedProcessError
 _LIFECYCLE_METHODS: Final = ("open", "close", "crash")
 """The methods that are not mirrored, because the blocking client opens and closes its connections itself."""
 _WAITING_METHODS: Final = ("wait", "call", "wait_for_approval", "wait_for_input", "cancel", "cancel_many")
-"""The methods that return only after a run has made progress. They pass ``waits=True`` to `Route.call`."""
+"""The methods that return only after a run has made progress. They pass ``waits=True`` to `Route.call`, so that a call
+which would block the loop that the run needs is rejected. Add any new method of that kind here."""
 _END: Final[Any] = object()
 """Marks the end of a stream."""
 
@@ -100,12 +107,14 @@ def _forwarder(name: str, member: Any) -> Any:
     # The return annotation is text, such as "Listing[RunSnapshot]". Its outer name selects the kind of forwarding.
     return_type_name = str(member.__annotations__.get("return")).partition("[")[0]
 
+    # Copy the name, docstring and signature, but not the member's ``__dict__``.
     @functools.wraps(member, updated=())
     def method(self: Mirror, /, *args: Any, **kwargs: Any) -> Any:
         def use(source: Any) -> Any:
             return getattr(source, name)(*args, **kwargs)
 
         if return_type_name == "Listing":
+            # The listing calls `use` with the client instead of `_source`, so only methods of `Client` may return one.
             return Mirror.listing(self._route, use)
         if return_type_name == "AsyncIterator":
             return _stream(self._route, self._source, use)
@@ -128,6 +137,7 @@ def _stream(route: Route, source: Callable[[Any], Awaitable[Any]], use: Callable
 
     # No cleanup is needed here: when this generator drops the async generator, asyncio closes that on its loop.
     items, pid = read(), os.getpid()
+    # The client that `route.call` passes is ignored: `read` keeps its own for the whole iteration.
     while (item := route.call(lambda _: anext(items, _END), waits=True)) is not _END:
         yield item
         if os.getpid() != pid:

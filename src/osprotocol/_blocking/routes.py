@@ -58,6 +58,7 @@ class Route(ABC):
         """Await ``function(client)`` on the client's loop, and return its result in the calling thread.
 
         `waits` says that the function returns only after a run has made progress, as when it waits for a result.
+        `BackgroundRoute` rejects such a call in a plain callback; `ConnectedRoute` ignores the flag.
         """
 
         async def with_client() -> T:
@@ -89,6 +90,7 @@ class Route(ABC):
         The list holds async handles, which unregister from their engine when they are freed. Only the loop may do that,
         but the owner can be freed in any thread.
         """
+        # Setting `atexit` to False keeps the finalizer from running when the interpreter exits.
         weakref.finalize(owner, _drop_on_loop, os.getpid(), asyncio.get_running_loop(), held).atexit = False
 
 
@@ -123,6 +125,7 @@ class BackgroundRoute(Route):
                 )
             # A greenlet that waits for a run must let the others run, even inside a transaction.
             keeps_thread = None if waits else is_in_sqlite_transaction
+            # The call begins with empty context variables, apart from `PROPAGATED_VARIABLES` in `call.py`.
             return BlockingCall(background_loop.loop, function, Context(), keeps_thread).wait()
 
 
@@ -162,6 +165,8 @@ class ConnectedRoute(Route):
 
         The loop may be blocked because it is waiting for the calling thread. An empty call tests that.
         """
+        # Without a target there is no address for a second connection. In a plain callback, `current_route` has already
+        # chosen the background route if that is possible.
         if self._connected.target is None or is_in_callback():
             return self
         try:
@@ -214,6 +219,8 @@ def current_route(*, is_detached: bool = False) -> Route:
         # The client was inherited through a fork, or its loop is between two calls of `run_until_complete`.
         if connected_client.target is not None:
             return BackgroundRoute(connected_client.target)
+    # Without a URL and a token, `target_of` returns the default target. `no_fork` makes other threads' forks wait, so
+    # that no child inherits an import lock.
     with no_fork():
         target = target_of(None, None)
     return BackgroundRoute(target if redirect is None else redirect(target))
@@ -221,8 +228,10 @@ def current_route(*, is_detached: bool = False) -> Route:
 
 def reject_workflow_code() -> None:
     """Raise `BlockingCallError` in workflow code outside a step, since every replay would repeat the call."""
+    # `running` holds an `OwnCode` while a workflow's own function executes, as opposed to a step or other code.
     if isinstance(running_code := running.get(), OwnCode):
         advice = "use 'await ctx.start(...)' or 'await ctx.run(...)', or move the call into a step without 'async'"
+        # `misused` records the error with the run's attempt, and returns it.
         raise running_code.misused(
             BlockingCallError("in workflow code, because every replay would repeat the call", advice)
         )

@@ -44,7 +44,11 @@ class StartBatch:
         return replace(self, options=replace(self.options, **changes))
 
     def store(self) -> Handles:
-        """Store the runs at once, and return their handles. This is the default of the module's hook `store`."""
+        """Store the runs at once, and return their handles. This is the default of the module's hook `store`.
+
+        A single start takes the first way that is open: the queue of a test client, the fast path of `direct.py`, or
+        the client's event loop. `start_many` always goes through the loop.
+        """
         # A plain (sync) callback blocks the test client's loop, and a test client has no second connection. So the
         # start cannot be awaited, only queued.
         if (
@@ -62,7 +66,7 @@ class StartBatch:
             handle._starter = direct
             handle._started_run = started
             handle._is_committed = True
-            if direct.new_handles is not None:  # It makes the handle follow its run later; see `new_handles.py`.
+            if direct.new_handles is not None:  # On SQLite only: subscribes the handle to its run later.
                 direct.new_handles.add(handle)
             return [handle]
         return self.route.call(self._store_many if self.is_many else self._store_one)
@@ -76,12 +80,16 @@ class StartBatch:
         from osprotocol._engine.runs.start import accept
 
         workflow = self.runs[0].workflow
+        # Build the command `Start` from the encoded arguments. None means that no further starter is named.
         start = engine.worker.starts.build(workflow, self.runs[0]._data, self.options, None, engine.person)
         handle = BlockingExecution(self.route, start.id, workflow)
 
+        # The engine's writer calls this later, inside the commit.
         def add(transaction: Any) -> None:
             state, is_new = accept(transaction, workflow, start, self.options)
             handle._id = state.id  # The id changes if the idempotency key belongs to an earlier run.
+            # Functions in the options cannot be stored, so the engine keeps them in memory. An earlier run keeps its
+            # own.
             engine.callbacks.remember_options(state.id, self.options if is_new else None)
 
         if self.options.connection is None:
@@ -91,6 +99,7 @@ class StartBatch:
         return handle
 
     async def _store_one(self, client: Client) -> Handles:
+        # The run was created without an engine, because the client is known only here, on its loop.
         run = self.runs[0]._copy_for(engine_of(client))
         return [BlockingExecution._from_async(await run.start_alone(self.options), self.route)]
 
@@ -101,4 +110,4 @@ class StartBatch:
 
 
 store: Callable[[StartBatch], Handles] = StartBatch.store
-"""Stores every start. The Django app replaces it with a function that honours ``atomic()``."""
+"""Stores every start. The Django app replaces it with a function that honors ``atomic()``."""

@@ -85,11 +85,17 @@ class RequestAttendant:
             await asyncio.wait((next_update, *tasks), return_when=asyncio.FIRST_COMPLETED)
         finally:
             await cancel_all(next_update)
+        # Discard the other queued updates: the caller reads the newest state anyway.
         while not self.updates.empty():
             self.updates.get_nowait()
 
     async def _ask_while_open(self, request: Request, end_task: asyncio.Task[RunStatus]) -> None:
-        """Call `ask` for one request, and cancel the call if another person answers or the request expires."""
+        """Call `ask` for one request, and cancel the call if the request is withdrawn.
+
+        A request is *withdrawn* if it closes or gets a new revision without an answer from `ask`: another person has
+        answered, it has expired, or the run has ended.
+        """
+        # `Responder` in `responder.py` finds this through `current_prompt`, and sets `is_answered` when `ask` answers.
         prompt = Prompt()
         is_withdrawn = False
         ask_task = start_task(self._call_ask(request, prompt))
@@ -120,6 +126,8 @@ class RequestAttendant:
 
 async def open_requests(engine: Engine, update: Update) -> list[Request]:
     """Return the open requests of a run and of the child runs that it waits for, oldest first."""
+    # These are the run's own requests. In its snapshot (`read`), a wait with a run id and a request id stands for the
+    # request of a child run. A wait for a message is not put to `ask`.
     requests = update.requests()
     for wait in update.read().waiting_on:
         if wait.run_id is not None and wait.request_id is not None and wait.kind != "message":

@@ -7,7 +7,8 @@ A caller finds runs with a `RunSelector`, or has their ids, and passes them to `
 - A cancel also reaches a run before its descendants, because the run would take their end for a failure.
 
 The engine ensures the order within one call (`_engine/bulk.py`). This module ensures it across pages and HTTP requests.
-The *depth* of a run is its number of ancestors.
+The *depth* of a run is its number of ancestors, and its *key* is its number in the store, which grows with each run.
+Lists are newest first by default, and a list's cursor is a key as text: the list continues with the lower keys.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ _CANCEL_CURSOR = re.compile(r"([0-9]{1,18})\.([0-9]{1,18})\.([0-9]{1,4})\.([0-9]
 
 
 class _DepthCursor(NamedTuple):
-    """Where a cancel that is paged by depth continues. A *key* is a run's number in its store, in order of creation.
+    """Where a cancel that is paged by depth continues. A *scan* is one reading of the list, for one depth.
 
     Attributes:
         before_key: the current scan continues with the runs whose key is lower.
@@ -127,9 +128,12 @@ class RunSelector:
             }
         )
         if isinstance(command, c.RetryRun):
+            # By default, select the failed top-level runs that have not been retried yet; with `again`, also those that
+            # have.
             run_filter = to_retry(run_filter, command.again)
         elif only_applicable and not run_filter.status:
             run_filter = replace(run_filter, status=self._action.statuses)
+        # "retry-now" applies only to runs that are waiting to try again.
         self._filter = replace(run_filter, retrying=run_filter.retrying or isinstance(command, c.RetryNow))
 
     async def all(self, limit: int | None = None, cursor: str | None = None) -> list[RunSnapshot]:
@@ -139,6 +143,7 @@ class RunSelector:
         """
         if limit is not None and (type(limit) is not int or limit < 1):
             raise InvalidOptionError("limit", f"must be a whole number of at least 1, not {limit!r}")
+        # `runs_of` reads all pages, newest first.
         runs = [run async for run in runs_of(self._engine, self._filter, cursor)]
         if self._action.is_oldest_first:
             runs.reverse()
@@ -156,6 +161,7 @@ class RunSelector:
         """
         run_filter = replace(self._filter, oldest_first=self._action.is_oldest_first)
         # A cancel that may match both a run and its descendants is paged by depth, unless it fits in one page.
+        # `children` is True for only child runs, False for only top-level runs, and None for both.
         needs_depth_order = (
             self._action.name == "cancel" and run_filter.children is not False and run_filter.parent_id is None
         )
@@ -176,8 +182,9 @@ class RunSelector:
     ) -> tuple[list[RunSnapshot], str | None]:
         """Return a page of a cancel that takes all runs of depth 0 first, then those of depth 1, and so on.
 
-        The engine cannot filter by depth, so the list is scanned once for each depth, newest first. `find` and the
-        result are those of `page`.
+        The engine cannot filter by depth, so the list is scanned once for each depth, newest first. If A has the child
+        B, B has the child C, and D is the newest top-level run, the order is D, A, B, C. `find` and the result are as
+        in `page`.
         """
         before_key, end_key, depth, max_depth = start
         runs: list[RunSnapshot] = []
@@ -244,6 +251,7 @@ async def apply_command(
             for result in await _cancel_in_batches(engine, run_ids, command, list(snapshots)):
                 yield result
             return
+        # With snapshots, the `RunSelector` has already put the ids in order.
         if isinstance(command, c.Resume | c.RetryRun) and not snapshots:
             run_ids = await _sort_oldest_first(engine, run_ids)
     async for result in _send_command(engine, run_ids, command):
@@ -265,6 +273,7 @@ async def _cancel_in_batches(
     # `run_ids` adds the runs that could not be read. `_send_command` drops the duplicates.
     result_by_id = {result.run_id: result async for result in _send_command(engine, [*ordered_ids, *run_ids], command)}
     for run in runs:
+        # `run` was read before the cancel, so this means that the run had not ended then.
         if not run.status.is_final:
             result_by_id[run.id] = await cancelled_with_parent(engine, result_by_id[run.id], was_unfinished=True)
     return [result_by_id[run_id] for run_id in dict.fromkeys(run_ids)]

@@ -31,7 +31,9 @@ def filter_of(
     children: bool | None = None,
     arguments: str | None = None,
 ) -> Filter:
-    """Validate the arguments of `Client.runs`, and return them as a `Filter`.
+    """Validate the arguments of `Client.runs`, and return them as a `Filter`. None means no restriction.
+
+    `Filter` in `engine.py` says what each argument selects. `status` and `label` take one value or several.
 
     Raises:
         InvalidOptionError: an argument is not valid.
@@ -42,14 +44,14 @@ def filter_of(
     try:
         statuses = tuple(RunStatus(each) for each in requested)
     except ValueError as error:
-        names = ", ".join(each.value for each in RunStatus)
-        raise InvalidOptionError("status", f"{error}; use one of {names}") from None
+        valid_names = ", ".join(each.value for each in RunStatus)
+        raise InvalidOptionError("status", f"{error}; use one of {valid_names}") from None
     if arguments is not None and (type(arguments) is not str or not arguments.strip()):
         raise InvalidOptionError("arguments", f"must be a text to search for, not {arguments!r:.60}")
-    name = workflow.name if isinstance(workflow, Workflow) else workflow
+    workflow_name = workflow.name if isinstance(workflow, Workflow) else workflow
     return Filter(
         status=statuses,
-        workflow=name,
+        workflow=workflow_name,
         labels=_labels(label),
         text=text,
         started_after=started_after,

@@ -1,7 +1,8 @@
 """Validates what a client sends to a run: votes, answers, other commands, messages and calls.
 
 `Responder` implements the answering methods of both `Execution` and `Request`. It turns their arguments into commands,
-and sends those to the engine.
+and sends those to the engine. A *vote* approves or rejects an approval request; an *answer* is the value for an input or
+attention request. A *message* is a named value for a run to receive, and a *call* is a message that gets a reply.
 """
 
 from __future__ import annotations
@@ -68,13 +69,15 @@ def check_command(command: c.Command | c.ControlCommand) -> None:
 
 
 def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) -> Message:
-    """Return a validated message.
+    """Return a validated message. `key` says what it is about, `id` detects a repeat, and `by` is its sender.
 
     Raises:
         InvalidNameError: the name is empty, too long or not printable.
         InvalidValueError: the value has no JSON form.
         LimitExceededError: the value is too large.
     """
+    # The second argument names the value in errors, and the third is its role, which selects rules such as the size
+    # limit.
     value_json = dump_untyped(value, f"message {name!r}", "message")
     return Message(check_name(name, "message name"), value_json, str(key), id, by)
 
@@ -123,7 +126,7 @@ class Responder:
         return type(None), ()
 
     def bind(self, request: Request) -> Request:
-        """Attach this responder to a request, and return the request."""
+        """Attach this responder to a request, so that the request's methods can answer it, and return the request."""
         request._responder = self
         return request
 
@@ -139,6 +142,7 @@ class Responder:
     ) -> Request:
         """Send one person's vote; see `Execution.approve`."""
         person = self._engine.person if by is None else by
+        # `value` is the payload as the approver has edited it. Without an edit, it and its JSON are None.
         edited_json = approval_text(value, "value of approve", "edit")
         vote = c.Vote(
             by=person,
@@ -192,9 +196,11 @@ class Responder:
                 kind = "approval" if isinstance(command, c.Vote) else "input"
                 await _compat.raise_if_run_ended(error, kind, self._engine)
             raise
+        # `whole` replaces the preview of a large value in the request with the value itself.
         return await self._engine.whole(self._answered_request(update))
 
     def _answered_request(self, update: Update) -> Request:
+        """Call `on_answer`, and return the request that the command has changed, which is the update's `reply`."""
         self._on_answer(update)
         answered: Request = update.reply
         return self.bind(answered)

@@ -27,6 +27,7 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
 
     Labels in `options` take precedence over those of hooks, which take precedence over inherited ones.
     """
+    # Hooks whose modules are not imported yet must be registered before they are read below.
     hooks.import_deferred()
     running_code = running.get()
     # Call the hooks in application code and in steps, but not in callbacks or workflow code. There, `@around_step` has
@@ -40,6 +41,7 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
     else:  # a step
         stored_labels = running_code._labels
         should_call_hooks = True
+    # Of the calling run's labels, take only those that are marked as inherited.
     labels = {} if stored_labels is None else RunLabels.parse(stored_labels).inherited
     if should_call_hooks:
         for hook in tuple(hooks.start_hooks.values()):

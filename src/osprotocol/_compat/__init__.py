@@ -11,8 +11,8 @@ package uses this module in five ways:
 - `@methods_moved_from(module, class_name)` keeps the names of methods that have moved to a base class.
 - `forward_old_names`, `forward_moved_names` and `_MovedModules` resolve names and modules that have moved.
 
-Every layer has old forms, so this module is below them all. It cannot import them, and looks up what it needs by name
-with `_find`.
+Every layer has old forms, so this module is below them all. It cannot import those layers, so it looks up what it needs
+by name with `_find`, and its types are `Any`. The old forms are independent of each other: read only the one you need.
 """
 
 from __future__ import annotations
@@ -61,6 +61,7 @@ def warn(message: str, category: type[Warning]) -> None:
 
 
 def _deprecated(old: str, today: str) -> None:
+    """Warn that the old form `old` is deprecated. Here `today` is a text: the form to use instead."""
     warn(f"{old} is deprecated; use {today}", DeprecationWarning)
 
 
@@ -119,6 +120,7 @@ def positional_options(today: Today, self: Any, first: Any, /, *rest: Any, **nam
     _find("protocol._options.reject_dict")(first, class_name, f"argument of {class_name}")
     # The number of fields that each class accepted by position.
     max_positional = {"Retry": 7, "Timeout": 4, "Cancel": 5, "ApprovalConfig": 5, "RunOptions": 8}[class_name]
+    # The slice skips `self`.
     positional_by_name = dict(
         zip(list(inspect.signature(today).parameters)[1 : max_positional + 1], values, strict=False)
     )
@@ -137,7 +139,7 @@ def approval_arguments(positional: tuple[Any, ...], config: Any, payload: Any) -
     """Return the config and payload of ``wait_for_approval(message, config, payload)``."""
     first, *rest = positional
     is_config = first is None or isinstance(first, _find("protocol.approval.ApprovalConfig"))
-    # After the config, one more positional argument is allowed, unless the payload was passed by name.
+    # After the config, one more positional argument is allowed, unless the payload was passed by name (True is 1).
     if not is_config or config is not None or len(rest) > (payload is None):
         raise TypeError("wait_for_approval() takes only the message by position; pass the other arguments by name")
     _deprecated("wait_for_approval(message, config, payload)", "wait_for_approval(message, config=..., payload=...)")
@@ -241,6 +243,7 @@ def start_arguments(
     """
     unchanged = workflow.run_options, args, kwargs
     parameters = workflow.parameters
+    # `_has_old_forms` is False for tasks, which never had this form.
     old_arguments = _bind_old_start(parameters, args, kwargs) if workflow._has_old_forms else None
     if old_arguments is None:
         return unchanged
@@ -248,6 +251,7 @@ def start_arguments(
     if options is not None:
         if not isinstance(options, type(workflow.run_options)):
             return unchanged
+        # A workflow has the shared object of `no_options` unless `with_options` was used.
         if workflow.run_options is not _find("protocol.run.no_options")():
             problem = "cannot be combined with with_options(); pass all of them there"
             raise errors.InvalidOptionError("options", problem)
@@ -261,6 +265,7 @@ def start_arguments(
 def _bind_old_start(parameters: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any] | None:
     """Return the arguments of ``(input, options)`` by name; None if the call does not have that form."""
     old_names = ("input", "options")
+    # A keyword is allowed only for an old parameter that `args` has not filled.
     has_other_arguments = len(args) > len(old_names) or kwargs.keys() - old_names[len(args) :]
     if len(parameters._names) > 1 or has_other_arguments:
         return None
@@ -349,7 +354,7 @@ def methods_moved_from(module: str, class_name: str) -> Callable[[T], T]:
 
 
 def with_members(old: type) -> Callable[[T], T]:
-    """Add the public members of one of the classes below to a class."""
+    """Return a class decorator that adds the public members of `old`, such as `OldClient`, to a class."""
 
     def decorate(today: T) -> T:
         for name, member in vars(old).items():
@@ -404,6 +409,7 @@ class OldClock:
     def next_timer(self: Any) -> datetime | None:
         _deprecated("clock.next_timer", "clock.advance(), or autojump=True")
         self._drop_cancelled()
+        # `_timers` is a heap of tuples that begin with the time at which they are due.
         return to_datetime(self._timers[0][0]) if self._timers else None
 
 
@@ -520,6 +526,7 @@ async def raise_if_run_ended(error: errors.RequestClosedError, kind: str, engine
     except errors.OSProtocolError:
         return  # the caller raises the original error, which matters more than this one
     if status.is_final:
+        # This is the class above. Give it the fields of `InvalidTransitionError`, and the text added to the message.
         combined = RequestClosedError(*error.args)
         combined.command, combined.status, combined.advice = f"answer its {kind}", status.value, ""
         combined._addition = error._addition

@@ -3,9 +3,13 @@
 `Attempt` has since been split into parts, such as `claim` and `scheduler`. Nothing in osprotocol uses the old members,
 but they were released, so `add_old_members` forwards each to its current location.
 
-The three string tables list them, separated by whitespace. ``seen=claim.last_seen_event`` forwards the old member
-``seen`` to that path. ``claim.epoch`` is short for ``epoch=claim.epoch``. When you rename a member of a part, update
-its path here and keep the old name before the ``=``.
+`_ATTRIBUTES`, `_METHODS` and `_COROUTINES` list the old members by kind, separated by whitespace. A path begins at the
+attempt:
+
+    seen=claim.last_seen_event    ``placed.seen`` is ``placed.claim.last_seen_event``
+    claim.epoch                   short for ``epoch=claim.epoch``
+
+When you rename a member of a part, update its path here and keep the old name before the ``=``.
 """
 
 from __future__ import annotations
@@ -51,11 +55,12 @@ _DERIVED: dict[str, Callable[[Any], object]] = {
 
 def add_old_members(cls: type) -> None:
     """Add the old members to a subclass of `Attempt`."""
-    for name, derive in _DERIVED.items():
-        setattr(cls, name, property(derive))
+    for old_name, derive in _DERIVED.items():
+        setattr(cls, old_name, property(derive))
     for table in (_ATTRIBUTES, _METHODS, _COROUTINES):
-        for name, _, path in (entry.rpartition("=") for entry in table.split()):
-            setattr(cls, name or path.partition(".")[2], _member(table, attrgetter(path)))
+        for old_name, _, path in (entry.rpartition("=") for entry in table.split()):
+            # Without "=", `name` is empty, and the old name is the path without the part.
+            setattr(cls, old_name or path.partition(".")[2], _member(table, attrgetter(path)))
 
 
 def _member(table: str, get_target: Callable[[Any], Any]) -> object:

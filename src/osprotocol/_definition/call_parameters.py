@@ -38,6 +38,9 @@ class CallParameters(Parameters):
 
     `is_decorated` means that another decorator wraps the function. That decorator sees how the call was written, so
     omitted arguments stay omitted and keywords stay keywords. Otherwise, the defaults are stored with the arguments.
+
+    From `Parameters` come `_names`, `_defaults`, `what` (the input's name in errors), `_codec` (which validates and
+    serializes the fields) and `_warn` (the default way to report what serialization loses).
     """
 
     def __init__(
@@ -78,7 +81,11 @@ class CallParameters(Parameters):
         return schema
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: LossReporter | None = None) -> bytes:
-        """Return the JSON of a call's arguments; with the defaults, unless the function is decorated."""
+        """Return the JSON of a call's arguments, with the defaults if possible.
+
+        The defaults are left out if the function is decorated, if the call relies on a default in `_omitted_defaults`,
+        or if a default cannot be serialized.
+        """
         values = self._values((args, kwargs))
         if not self._is_decorated:
             values.pop(POSITIONAL_COUNT_FIELD, None)

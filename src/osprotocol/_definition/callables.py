@@ -20,6 +20,7 @@ _RUNNERS = frozenset(("run", "run_until_complete", "run_coroutine_threadsafe", "
 """The names of functions that run a coroutine to completion, such as `asyncio.run`."""
 
 _MAX_DECORATORS = 100
+"""Ends the walk along ``__wrapped__``, which could be a cycle."""
 
 
 def is_async(function: Callable[..., Any]) -> bool:
@@ -39,6 +40,7 @@ def is_async(function: Callable[..., Any]) -> bool:
         elif hasattr(wrapper, "__wrapped__"):
             wrapper = wrapper.__wrapped__
         else:
+            # What is left may be a bound method, or an object whose ``__call__`` is async.
             return inspect.iscoroutinefunction(underlying_function(wrapper))
     return True
 
@@ -46,7 +48,8 @@ def is_async(function: Callable[..., Any]) -> bool:
 def origin_of(function: Any) -> tuple[str, str]:
     """Return where a function is defined: ``("billing.charge", "shop")`` for `charge` in ``shop/billing.py``.
 
-    The package is separate because it depends on how the file was imported.
+    The package is separate because it depends on how the file was imported. Journals store checksums of both strings
+    (`StepDefinition.origin`), so their spelling must not change.
     """
     module = str(getattr(function, "__module__", None))
     if module == "__main__":
@@ -58,15 +61,18 @@ def origin_of(function: Any) -> tuple[str, str]:
 
 @lru_cache(maxsize=1)
 def _stem(file: str) -> str:
+    """Return a file's name without its extension. The one cached entry is the main script's."""
     return Path(file).stem
 
 
 def is_unique(function: Any) -> bool:
-    """Return whether `origin_of` is enough to identify a function's behavior.
+    """Return whether a function's name (`origin_of`) is enough to identify its behavior.
 
     It is not for a lambda, a bound method, or a nested function with a closure or defaults: many of those can share one
-    name while holding different values.
+    name while holding different values. The exception is a decorator's wrapper that has taken the name of a global
+    function with `functools.wraps`: it is nested, but that name leads to it alone.
     """
+    # Compare types exactly, because a `StepMethod` passes `isinstance` for a function.
     if type(function) is not FunctionType or function.__code__.co_name == "<lambda>":
         return False
     is_nested = "<locals>" in function.__code__.co_qualname
@@ -117,17 +123,27 @@ def is_in_class(function: Callable[..., Any]) -> bool:
 
 
 class StepMethod:
-    """A proxy for a step that is defined in a class body.
+    """A proxy for a step that is defined in a class body, so that ``obj.step.with_options(...)`` keeps `obj`.
 
-    With a plain function, ``obj.step.with_options(...)`` would reach the function's attribute and lose `obj`. So
-    `__get__` returns a bound method around a second proxy that remembers the instance, and that proxy's `with_options`
-    binds the result again. Everything else is forwarded to the function. `_instance` is a tuple, which is empty while
-    the step is unbound.
+    Python forwards attribute reads on a bound method to the function inside, which does not know the instance. So
+    `mark_step` in `workflow.py` puts this proxy in the class, and `__get__` makes a second proxy for each instance:
+
+        Shop.step                the step's function, without a proxy
+        shop.step                MethodType(StepMethod(function, shop), shop)
+        shop.step(7)             the bound method passes `shop`, so `__call__` does not need `_instance`
+        shop.step.with_options   reaches the second proxy, which binds the changed step to `_instance`
+
+    Every other attribute is forwarded to the function.
+
+    Attributes:
+        _function: the function that `@step` has made, which has its own `with_options`.
+        _instance: ``(instance,)``, or ``()`` in the first proxy, as the rest of the class body sees it.
     """
 
     __slots__ = ("_function", "_instance")
 
     def __init__(self, function: Any, *instance: Any) -> None:
+        # Bypass `__setattr__`, which forwards to the function.
         object.__setattr__(self, "_function", function)
         object.__setattr__(self, "_instance", instance)
 
@@ -141,11 +157,14 @@ class StepMethod:
 
     def with_options(self, **changes: Any) -> Any:
         """Return the same step with other options."""
+        # `changed` is a new, unbound `StepMethod`.
         changed = self._function.with_options(**changes)
         return changed.__get__(*self._instance) if self._instance else changed
 
     def __getattribute__(self, name: str) -> Any:
-        # Forwards `__class__` too: `inspect` and pydantic's models accept only functions as methods.
+        # List each attribute of the proxy itself here, or it is forwarded. Unlike `__getattr__`, this hook also
+        # forwards `__class__`, so the proxy passes for a function. `inspect` and pydantic's models accept only
+        # functions as methods.
         if name in ("_function", "_instance", "with_options", "__get__", "__call__"):
             return object.__getattribute__(self, name)
         return getattr(self._function, name)

@@ -26,7 +26,7 @@ class DeclaredWorkflow(Protocol):
 
 
 def named_step_limit(limit: Limit, step: str, workflows: Iterable[DeclaredWorkflow]) -> Limit:
-    """Return a step's limit, named after the step if it has no name of its own.
+    """Check a step's limit against all `workflows`, and return it, named after the step if it has no name.
 
     Raises:
         InvalidOptionError: the limit of a workflow has that name.
@@ -49,6 +49,7 @@ def check_run_limit(limit: Limit | None, workflow: str) -> None:
     """
     if limit is None or limit.name is None:
         return
+    # These are the `StepOptions` of the steps that this process has defined so far.
     for step in options_of_steps():
         if step.limit is not None and step.limit.name == limit.name:
             raise _shared_name_error(limit.name, workflow, step.name)

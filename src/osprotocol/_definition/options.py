@@ -7,6 +7,9 @@ A workflow's keywords are of two kinds. *Run options* are fields of `RunOptions`
 *Settings* are the others, such as the name and the schedule. A task is both a step and a workflow, so it takes the
 keywords of both. Throughout, `owner` and `option` are the names that an error message shows, as in
 ``workflow.timeout``.
+
+Each decorator has its entry point: `step_options`, `workflow_settings` and `task_settings`. A workflow's
+``with_options`` uses `run_options`.
 """
 
 from __future__ import annotations
@@ -39,6 +42,7 @@ _RUN_OPTIONS = (
     "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget", "expires",
     "on_status_change", "on_complete", "on_failed"
 )  # fmt: skip
+"""The run options that `@workflow` accepts as keywords. `RunOptions` has further fields, which only a start sets."""
 _FIELD_BY_KEYWORD = {"key": "idempotency_key", "head_start": "head_start_ms"}
 """The keywords of ``with_options`` whose field in `RunOptions` has another name."""
 _INSTEAD_OF_CELERY_OPTION = {
@@ -51,6 +55,7 @@ _INSTEAD_OF_CELERY_OPTION = {
     "acks_late": "remove it: a task runs again if its worker dies",
     "ignore_result": "write keep=0",
 }
+"""The advice for each keyword of Celery's tasks that `@task` rejects."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,11 +190,11 @@ def validate_schedule(workflow: str, rule: Any, zone: Any, parameters: Sequence[
         problem = f"must be a cron rule such as '0 2 * * *', or a timedelta, not {rule!r:.60}"
         raise InvalidOptionError(f"{workflow}.schedule", problem)
     try:
-        checked = check_rule(rule_text(rule), "UTC" if zone is None else str(zone), SystemClock().now())
+        checked_rule = check_rule(rule_text(rule), "UTC" if zone is None else str(zone), SystemClock().now())
     except InvalidOptionError as error:
         option = "zone" if error.option == "zone" else "schedule"
         raise InvalidOptionError(f"{workflow}.{option}", error.problem) from None
-    warn_of_rule(workflow, checked.text)
+    warn_of_rule(workflow, checked_rule.text)
     variadic = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
     required = [
         parameter.name
@@ -201,7 +206,7 @@ def validate_schedule(workflow: str, rule: Any, zone: Any, parameters: Sequence[
         raise WorkflowDefinitionError(
             workflow, f"schedule= passes no arguments, but it needs {', '.join(required)}; {advice}"
         )
-    return checked.text, checked.zone
+    return checked_rule.text, checked_rule.zone
 
 
 def warn_of_rule(name: str, rule: str) -> None:
@@ -246,6 +251,7 @@ def merge_run_options(owner: str, earlier: RunOptions, added: RunOptions | dict[
     """Return `earlier` with the options that `added` sets. In a `RunOptions`, a default counts as not set."""
     if isinstance(added, dict):
         return _apply_keywords(owner, earlier, _keywords_in(owner, added))
+    # `_parameters` lists the constructor's keywords, and `no_options` returns the instance with all defaults.
     names = [name for name in RunOptions._parameters() if getattr(added, name) != getattr(no_options(), name)]
     return replace(earlier, **{name: getattr(added, name) for name in names})
 
@@ -268,6 +274,7 @@ def _apply_keywords(owner: str, options: RunOptions, keywords: dict[str, Any]) -
         changes["retry"] = _retry(changes["retry"], f"{owner}.retry")
     if isinstance(changes.get("cancel"), dict):
         changes["cancel"] = Cancel._from_dict(changes["cancel"], f"{owner}.cancel")
+    # `least` is the minimum, so a head start may be negative, down to the longest allowed duration.
     if "head_start" in changes:
         changes["head_start_ms"] = parse_duration_ms(
             changes.pop("head_start"), f"{owner}.head_start", least=-DURATION_MS
@@ -286,8 +293,8 @@ def _apply_keywords(owner: str, options: RunOptions, keywords: dict[str, Any]) -
 def has_run_options(args: tuple[Any, ...], kwargs: dict[str, Any], parameters: Sequence[str]) -> bool:
     """Return whether the arguments of a start seem to include run options, as an object, a dict or keywords.
 
-    An example is ``flow.start(7, timeout=60)``, which should use ``with_options``. This guess only improves the error
-    for arguments that were already rejected.
+    `parameters` has the names of the workflow's parameters. An example is ``flow.start(7, timeout=60)``, which should
+    use ``with_options``. This guess only improves the error for arguments that were already rejected.
     """
     names = {*_RUN_OPTIONS, *map(to_camel, _RUN_OPTIONS)}
     other_keywords = kwargs.keys() - parameters

@@ -82,10 +82,11 @@ class Parameters:
         self._is_remote = False
         """Whether only a server has the workflow's types; see `of_schema`."""
         self._positional = self._names[:positional]
-        # A renamed parameter must never fall back to its default, so unknown fields are rejected.
+        # Let each annotation accept bytes, and make the fields with defaults optional.
         annotation_by_name = {name: with_binary_support(annotation) for name, annotation in types.items()}
         annotation_by_name |= {name: _optional(annotation_by_name[name], default) for name, default in defaults.items()}
         typed_dict: Any = cast(Any, TypedDict)(owner, annotation_by_name)
+        # A renamed parameter must never fall back to its default, so unknown fields are rejected.
         typed_dict.__pydantic_config__ = ConfigDict(
             extra="forbid", validate_by_name=True, validate_by_alias=True, arbitrary_types_allowed=True
         )
@@ -176,10 +177,12 @@ class Parameters:
         if not isinstance(stored, dict) or not has_only_unknown_fields(error):
             return None
         removed = {f"$.{name}": stored.pop(name) for name in list(stored) if f"$.{name}" in unknown}
+        # `unknown` has paths such as "$.name" and "$.name.field", and only the first kind was removed.
         has_unknown_nested_field = len(removed) < len(unknown)
         lacks_argument = len(stored) < len(self._names)
         if has_unknown_nested_field or lacks_argument:
             return None
+        # Type metadata is text that follows the JSON, so append it again.
         return encode(stored) + metadata_of(data), removed
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: LossReporter | None = None) -> bytes:
@@ -199,6 +202,7 @@ class Parameters:
         duplicates = positional_values.keys() & kwargs.keys()
         if duplicates:
             raise InvalidValueError(self.what, tuple((f"$.{name}", "is given twice") for name in sorted(duplicates)))
+        # The first item of the codec's result is the JSON.
         return self._codec.dump({**self._defaults, **positional_values, **kwargs}, report or self._warn)[0]
 
     def dump_with_losses(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[bytes, tuple[Loss, ...]]:
@@ -338,6 +342,7 @@ class Parameters:
             return True
         if ignores_metadata and without_metadata(rewritten) == without_metadata(data):
             return True
+        # The notes are the type metadata as a tree. `digest_form` keeps only the part that digests cover.
         if exactly and notes_in(digest_form(rewritten)) != notes_in(digest_form(data)):
             return False
         # Different bytes may still hold equal values, such as a set in another order.
@@ -345,6 +350,7 @@ class Parameters:
         new_values = self._codec.load(data)
         if not is_same(stored_values, new_values):  # the function in `roundtrip.py`, not this method
             return False
+        # The canonical form ignores the order of sets and keys, but tells 1 from 1.0.
         return not as_written or canonical(stored_values) == canonical(new_values)
 
     def _load_bare(self, data: str) -> dict[str, Any]:
@@ -360,6 +366,7 @@ class Parameters:
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
         """Convert values by name to ``(args, kwargs)``. Only positional-only parameters are passed by position."""
+        # Python fills in omitted keywords itself, but an omitted positional-only argument needs its default here.
         values = {**self._defaults, **values} if self._positional else values
         return tuple(map(values.pop, self._positional)), values
 

@@ -35,7 +35,7 @@ def digest_of_source(function: Callable[..., Any], *kinds: type, with_installed:
     Args:
         function: its line number is included, so two functions in the same file have different digests.
         *kinds: the classes into which decorators turn functions.
-        with_installed: also cover the packages that are installed under that folder, as releases up to 0.4.0 did.
+        with_installed: also cover third-party packages that lie under the project's folder, as in a ``.venv``.
     """
     hasher = hashlib.sha256()
     try:
@@ -84,21 +84,26 @@ def version_in(source_version: str) -> str | None:
     """Return the workflow's ``version=`` from a recorded source version; None if that is only a digest."""
     version, _, digest = source_version.rpartition("/")
     if not re.fullmatch(f"[0-9a-f]{{{_DIGEST_CHARACTERS}}}", digest):
-        return source_version  # up to 0.3.0, a version was recorded without a digest
+        return source_version  # Old releases only: up to 0.3.0, a version had no digest.
     return version or None
 
 
 def _is_dependency(file: str, app_file: str) -> bool:
     """Return whether `file` is third-party code, as opposed to part of the application that contains `app_file`."""
+    # `installed_root` is the file's package in site-packages, or None for a file elsewhere.
     if installed_root(file) != installed_root(app_file):
         return True
-    # The environment also holds pip's editable checkouts, and may hold Python itself.
+    # Outside site-packages, these are third-party too: the environment, which holds pip's editable checkouts, the
+    # standard library (`PYTHON`) and osprotocol itself. A folder that also holds the application does not count.
     folders = (f"{sys.prefix}{os.sep}", PYTHON, _OSPROTOCOL)
     return any(file.startswith(folder) and not app_file.startswith(folder) for folder in folders)
 
 
 def _imported_files(module: ModuleType, kinds: tuple[type, ...]) -> set[str]:
-    """Return the other files in a module's package or folder that define one of its globals."""
+    """Return the other files in a module's package or folder that define one of its globals.
+
+    Only the globals that are modules, classes, or instances of exactly one of `kinds` count.
+    """
     module_file = getattr(module, "__file__", None)
     if module_file is None:
         return set()

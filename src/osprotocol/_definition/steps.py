@@ -115,9 +115,10 @@ class StepDefinition:
         result: stores and restores the function's result.
         marked: the wrapper that `@step` returned; None if the function has no `@step`.
         title: renders the title of each call; None without `@step(title=...)`.
-        around: only for `testing.verify`: is given the function that executes the step in its process, and the
-            arguments, and calls that function.
-        is_task_kept: for the step of a task, whether the task lacks ``keep=0``; None for other steps.
+        around: a wrapper that only `testing.verify` sets, for a step with ``process=True``. It receives the function
+            that executes the step in its process, and the arguments, and must call that function.
+        is_task_kept: for the step of a task, whether the task's ended runs are kept, which is False with ``keep=0``.
+            None for other steps. It is passed on to the codec of the result.
     """
 
     function: Callable[..., Any]
@@ -131,7 +132,11 @@ class StepDefinition:
 
     @functools.cached_property
     def origin(self) -> tuple[str, str] | None:
-        """Checksums of the function's name and package; None if those do not identify it, as for a closure."""
+        """Checksums of the function's name and package, by which a replay recognizes the function.
+
+        None if the name does not identify the function, as for a closure. For a bound method, `of_method` sets ""
+        instead, and `_runtime/operations/steps/execute.py` tells the two apart.
+        """
         if not is_unique(self.function):
             return None
         name, package = origin_of(self.function)
@@ -152,10 +157,11 @@ class StepDefinition:
 
 
 def check_step(function: Callable[..., Any], options: StepOptions) -> None:
-    """Reject a function that cannot be a step with these options."""
+    """Reject a function that cannot be a step with these options. `@step` calls this before `define_step`."""
     check_name(options.name, "step name")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise WorkflowDefinitionError(options.name, "a step cannot be a generator; return the result instead")
+    # `attempts` counts the retries after the first try, so 0 is allowed.
     if options.at_most_once and options.retry is not None and options.retry.attempts:
         raise InvalidOptionError("step.at_most_once", f"{options.name!r} cannot also have retries")
     if options.process and (why := why_not_importable(function)) is not None:

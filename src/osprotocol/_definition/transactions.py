@@ -1,8 +1,10 @@
 """Validates `@step(transaction=...)` at definition, as far as is possible without importing SQLAlchemy or Django.
 
 A transactional step commits its writes to the application's database together with a *receipt*, a row that records the
-step's result. `_runtime/receipts/` does that, and repeats some of these checks once it has a real session or
-connection.
+step's result. The option's value is the *source* of that transaction. `@step` calls `declare`; `_runtime/receipts/`
+executes the step, and repeats some of the checks once it has a real session or connection.
+
+Throughout, `step` is the step's name, for error messages.
 """
 
 from __future__ import annotations
@@ -53,6 +55,7 @@ def check_source(step: str, source: object, *, is_async: bool) -> None:
         _check_alias(step, source, is_async=is_async)
         return
     maker = "async_sessionmaker" if is_async else "sessionmaker"
+    # A factory must return the session itself, so async functions, generators and `@contextmanager` are rejected.
     if not callable(source) or inspect.iscoroutinefunction(source) or _yields(source):
         advice = f"pass SQLAlchemy's {maker}(engine), or the alias of a Django database"
         raise InvalidOptionError(OPTION, f"of {step!r} is {_kind_of(source)}, not a session factory; {advice}")
@@ -94,6 +97,7 @@ def _check_alias(step: str, alias: str, *, is_async: bool) -> None:
 
 
 def _yields(function: Callable[..., Any]) -> bool:
+    """Return whether a function is a generator, even under a decorator such as `@contextmanager`."""
     inner = inspect.unwrap(function)
     return inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner)
 
