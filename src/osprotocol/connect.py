@@ -3,6 +3,10 @@
 `connect` only validates its arguments. The engine is imported and opened when the client opens: an `EmbeddedEngine` for
 a SQLite file or a PostgreSQL URL, and an `HttpEngine` for a server. Most imports are inside functions, because ``import
 osprotocol`` must load neither pydantic nor an engine.
+
+`connect` and `run` both call `connect_hooked`, which does the work. A `url` is what the caller has passed, and may be
+None. An *address* is its text, or else the default from ``OSP_URL``; None then means the default SQLite file. A
+`Target` is an address that leads to the same database from any working directory, so step processes can use it.
 """
 
 from __future__ import annotations
@@ -174,6 +178,7 @@ def connect_hooked(
     """
     from osprotocol.client import Client
 
+    # Old releases only: ``worker=None`` means the default.
     worker = _compat.default_for_none(worker, True, "connect", "worker")
     address = text_of(url) if url is not None else default_address()
     if url is None and purpose == "service" and not is_server(address or ""):
@@ -198,8 +203,10 @@ def connect_hooked(
         from osprotocol._engine.worker.queue_rotation import QueueRotation
 
         if worker:
+            # Import the Django modules that could not be imported during setup, so that the worker has their workflows.
             hooks.import_deferred()
         serves_all = purpose == "test" and queues is None
+        # The names of the queues that the worker serves; None means all.
         served = None if serves_all else chosen_queues(queues, "queues")
         warn_of_undeclared(served or frozenset(), {*known_queues(), *declared})
         display_url, path, backend, default_clock = _backend_of(address, cwd)
@@ -224,6 +231,7 @@ def connect_hooked(
         engine.worker.stores_schedules = purpose == "service"
         engine.reporter.watches_queues = purpose == "one-off"
         if url is not None:
+            # Alerts suggest commands that begin with this, so that they reach the same database.
             engine.notices.command = f"osp --db {system.quote(display_url)}"
         try:
             await engine.begin(worker=worker, log_level=log_level)
@@ -235,17 +243,24 @@ def connect_hooked(
         return engine
 
     async def open_or_join() -> Engine:
-        # Under the fixture ``osp``, an application's client may join the test's database. The test's own client has a
-        # clock.
+        # Under the fixture ``osp``, an application's client may join the test's database. A client with a `clock` is
+        # the test's own, and opens its engine as usual.
         host = _test_host_for(address, cwd, is_default=url is None) if clock is None else None
         if host is None:
             return await open_engine()
-        work = {"worker": worker, "queues": queues, "selected": selected, "declared": declared, "purpose": purpose}
-        work["rotates_queues"] = rotates_queues
-        sizes = {"concurrency": concurrency, "threads": threads, "recycle": recycle}
-        return await host.join(client, {**work, **sizes, "grace": grace, "log_level": log_level})
+        worker_settings = {
+            "worker": worker,
+            "queues": queues,
+            "selected": selected,
+            "declared": declared,
+            "purpose": purpose,
+        }
+        worker_settings["rotates_queues"] = rotates_queues
+        pool_sizes = {"concurrency": concurrency, "threads": threads, "recycle": recycle}
+        return await host.join(client, {**worker_settings, **pool_sizes, "grace": grace, "log_level": log_level})
 
     client = Client(open_or_join, _has_stopped)
+    # Only `osprotocol.testing` reads this.
     client._has_default_database = url is None and clock is None
     return client
 
@@ -280,6 +295,7 @@ def _address_of_worker() -> str | None:
 
     A client that is connected there without a URL uses it, because the default database may have no worker.
     """
+    # `running` is set in workflow code and steps, and `callback_labels` in a callback.
     connected = current.connected() if running.get() is not None or callback_labels.get() is not None else None
     return connected.target.url if connected and connected.target and not is_server(connected.target.url) else None
 
@@ -330,6 +346,7 @@ def _backend_of(address: str | None, cwd: Path) -> tuple[str, Path, Backend, Clo
 
 def _warn_of_root(address: str, path: Path) -> None:
     """Warn if ``sqlite:///x.db``, a relative path for SQLAlchemy, is about to create something directly under ``/``."""
+    # Two or three slashes, not followed by a Windows drive. Four slashes are SQLAlchemy's absolute path.
     if re.match("sqlite:///?(?![A-Za-z]:)[^/]", address):
         absolute = Path("/", os.path.normpath(path).lstrip("/"))
         if not Path(*absolute.parts[:2]).exists():
@@ -437,6 +454,7 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     from osprotocol._terminal.script_output import ScriptOutput  # `import osprotocol` must not load pydantic
 
     hooks.import_deferred()  # before the event loop, in which Django rejects the ORM
+    # Old releases only: `pop_connect_settings` takes settings such as ``url=`` out of `kwargs`.
     client = connect_hooked(purpose="one-off", **_compat.pop_connect_settings(workflow, args, kwargs))
     created = Run(workflow, args, kwargs)
     _check_no_loop()
@@ -453,6 +471,8 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
                 if stops_on_ctrl_c and engine.name == "embedded":
                     from osprotocol._engine.signals import noting_ctrl_c
 
+                    # Ctrl-C also reaches the subprocesses of steps. Note it first, so that those steps do not count as
+                    # failed.
                     until_closed.enter_context(noting_ctrl_c())
                 set_own_run = _watch_earlier_runs(engine)
                 execution = await created.start_alone()
@@ -475,6 +495,7 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
 
 
 async def _wait_for_child_rollbacks(engine: Any, run_id: str) -> None:
+    """Keep the script's worker alive until the ended run's child runs have rolled back. A server needs no wait."""
     if engine.name == "embedded":
         from osprotocol._engine.child_rollbacks import wait_for_child_rollbacks
 
@@ -491,6 +512,7 @@ def _watch_earlier_runs(engine: Any) -> Callable[[str], None]:
 
 
 def _check_no_loop() -> None:
+    """Raise `BlockingCallError` if an event loop is running in this thread."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:
@@ -503,5 +525,7 @@ def _check_no_loop() -> None:
     )
 
 
+# `_client/current.py` is in a lower layer, and so cannot import this function.
 current.connect = connect
+# Old releases only: keep the names that this module had in them importable.
 _compat.forward_old_names(__name__)

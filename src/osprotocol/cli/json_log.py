@@ -58,6 +58,7 @@ def format_record(record: logging.LogRecord) -> str:
     for name, value in attributes.items():
         if name not in _IGNORED_ATTRIBUTES and value is not None and not str(name).startswith("_"):
             fields[f"extra_{name}" if name in _RESERVED_FIELDS else name] = value
+    # Link a run's own log lines to its trace. An alert (`_text/alerts.py`) is a line for operators about a run.
     if "run_id" in fields and not hasattr(record, "is_alert"):
         _add_trace_ids(fields)
     _add_error_fields(fields, record)
@@ -85,6 +86,7 @@ def _add_trace_ids(fields: dict[str, Any]) -> None:
 
 
 def _message_of(record: logging.LogRecord) -> str:
+    """Return a record's formatted message, or its template and arguments if they do not fit each other."""
     try:
         return record.getMessage()
     except Exception:  # noqa: BLE001 - a template that does not fit its arguments is still worth logging
@@ -111,6 +113,7 @@ def _to_redacted_json(value: object, ancestor_ids: tuple[int, ...]) -> Any:
             return redacted
         if may_descend and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
             return [_to_redacted_json(member, path_ids) for member in value]
+    # Strings end here too. `fully` masks the values after ``password=`` and the like, as well as tokens.
     return redact_text(format_safely(str, value), fully=True)
 
 
@@ -187,6 +190,7 @@ def log_as_json() -> ExitStack:
 
     def emit(handler: logging.StreamHandler[Any], record: logging.LogRecord) -> None:
         is_stdout = handler.stream is sys.stdout
+        # Standard error may be our replacement, the stream that it wraps, or the process's original stream.
         if not is_stdout and handler.stream not in (stream, stream.stream, sys.__stderr__):
             # Handlers that write elsewhere, such as to a file, keep their own format.
             original_emit(handler, record)
@@ -197,6 +201,7 @@ def log_as_json() -> ExitStack:
             except Exception:  # noqa: BLE001 - logging never raises into the code that logs
                 handler.handleError(record)
 
+    # Set an attribute until `undo` is closed.
     def replace(owner: object, name: str, value: object) -> None:
         undo.callback(setattr, owner, name, getattr(owner, name))
         setattr(owner, name, value)
@@ -210,10 +215,10 @@ def log_as_json() -> ExitStack:
     replace(terminal_text, "log_line", lambda text, level: stream.write_line(_line_of(text, level)))
     replace(process_exit, "format_line", lambda text: _line_of(text.strip(), logging.WARNING))
     # If the logger "py.warnings" had no handler, Python would add a `NullHandler`, and warnings would be lost.
-    warnings = logging.getLogger("py.warnings")
+    warnings_logger = logging.getLogger("py.warnings")
     handler = logging.StreamHandler(stream)
-    warnings.addHandler(handler)
-    undo.callback(warnings.removeHandler, handler)
+    warnings_logger.addHandler(handler)
+    undo.callback(warnings_logger.removeHandler, handler)
     # In the text format these lines bypass `logging`, so the program's logging configuration must not disable them
     # here.
     keep_enabled("py.warnings", "stderr")

@@ -4,7 +4,8 @@ A *target* is ``module:workflow`` or ``file.py:workflow``. The part before the c
 stands for the workflows of that module, and in a Django project a workflow's name alone is a target too.
 
 `load_workflow` serves commands that need exactly one workflow, and `load_selection` serves workers. Importing a module
-registers its workflows in `known_workflows`, which is global to the process.
+registers its workflows in `known_workflows`, which is global to the process. `django_project.has_app()` is true in a
+Django project that has installed our app, which has then already imported the project's workflows.
 """
 
 from __future__ import annotations
@@ -97,8 +98,13 @@ def load_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
 def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
     """Import a worker's targets, and return the names of the workflows to serve; None means all registered workflows.
 
-    A target with a name selects that workflow. A location alone selects every workflow that its module defines or
-    imports.
+        targets             result
+        a.py b.py           None
+        a.py:x              x
+        a.py b.py:y         y, and all that is registered once a.py is imported
+
+    In a Django project, only the workflows that `load_workflows` finds for the targets are served, unless our Django
+    app is among the targets.
 
     Raises:
         CommandError: a target has no workflow.
@@ -207,6 +213,8 @@ def importing(location: str) -> Iterator[None]:
     try:
         yield
     except BlockingCallError as error:
+        # A script without a ``__main__`` guard calls `osprotocol.run` on import, which fails on the command's event
+        # loop.
         if error.what != "osprotocol.run()":
             raise
         raise CommandError(f"cannot import {location}: {_MAIN_GUARD_ADVICE}", _ERROR_CODE) from None
@@ -244,6 +252,7 @@ def _import_error(location: str, error: BaseException) -> CommandError:
     elif isinstance(error, SystemExit) and error.code == ExitCode.USAGE:
         # Exit code 2 suggests that the script's argparse ran on import and rejected the options of `osp`.
         text, line_suffix = f"{text}; {_MAIN_GUARD_ADVICE}", ""
+    # Compare by name and text, because Django may not be installed.
     if type(error).__name__ == "AppRegistryNotReady" or "settings are not configured" in text:
         return CommandError(
             f"cannot import {location}: Django is not set up; {django_project.SETUP_ADVICE}", _ERROR_CODE
@@ -279,13 +288,14 @@ def _import_from_package(path: Path, root: Path) -> ModuleType:
     """Import a file under its dotted name relative to `root`, so that its relative imports work."""
     if str(root) not in sys.path:
         sys.path.insert(0, str(root))
-    parts = path.relative_to(root).with_suffix("").parts
-    name = ".".join(parts).removesuffix(".__init__")
-    spec = None if any("." in part for part in parts) else importlib.util.find_spec(parts[0])
+    segments = path.relative_to(root).with_suffix("").parts
+    name = ".".join(segments).removesuffix(".__init__")
+    # Find the folders that Python would import for the top package's name.
+    spec = None if any("." in segment for segment in segments) else importlib.util.find_spec(segments[0])
     package_folders = [Path(folder).resolve() for folder in (spec and spec.submodule_search_locations) or ()]
     # The top folder's name may contain a dot, or may resolve to another installed package.
-    if root / parts[0] not in package_folders:
-        problem = f"{path} has relative imports, but {name} is not its module name; rename the folder {parts[0]}"
+    if root / segments[0] not in package_folders:
+        problem = f"{path} has relative imports, but {name} is not its module name; rename the folder {segments[0]}"
         raise CommandError(problem, _ERROR_CODE)
     return importlib.import_module(name)
 

@@ -11,6 +11,9 @@ The file has three sections:
 A workflow's *main parameter* is the one that may be passed without its name: the only required parameter, or the first
 if none is required (`bare_parameter_name`). The arguments `option` and `subject` name what is being parsed, for error
 messages. `root` is the outermost schema, in which ``$ref`` is resolved.
+
+*Everyday notation* is how people write numbers and dates, as opposed to JSON and ISO 8601. A `mark` is the decimal mark
+to assume, "." or ",". With None, a text that could be read in two ways raises `AmbiguousError`.
 """
 
 from __future__ import annotations
@@ -127,13 +130,13 @@ def _parse_datetime(text: str, option: str) -> datetime:
 
 def parse_retry(text: str) -> Retry:
     """Parse ``--retry RETRIES[:DELAY[:BACKOFF]]``, as in ``3``, ``3:1s`` or ``3:1s:exponential``."""
-    attempts, _, rest = text.partition(":")
+    retries, _, rest = text.partition(":")
     delay, _, backoff = rest.partition(":")
     backoff = backoff.lower()
-    is_number = attempts.isascii() and attempts.isdigit() and len(attempts) <= _MAX_RETRY_DIGITS
+    is_number = retries.isascii() and retries.isdigit() and len(retries) <= _MAX_RETRY_DIGITS
     if not is_number or backoff not in ("", "none", "linear", "exponential"):
         raise CommandError(f"--retry: {text!r} must have the form N, N:DELAY or N:DELAY:none|linear|exponential")
-    options: dict[str, Any] = {"attempts": int(attempts)}
+    options: dict[str, Any] = {"attempts": int(retries)}
     if delay:
         options["delay_ms"] = parse_duration(delay, "--retry")
     policy = Retry(**options)
@@ -141,6 +144,7 @@ def parse_retry(text: str) -> Retry:
         # `Retry` warns if its delays would reach the default `max_delay_ms`, with advice that does not fit a command
         # line. `replace` passes that limit explicitly, which avoids the warning.
         policy = replace(policy, backoff=cast(Any, backoff))
+        # This is the limit in seconds if it shortens the last delay, and otherwise None.
         if cap_s := policy._reached_cap_s():
             say(f"--retry: no delay exceeds {cap_s:g} s; for longer ones, give the workflow Retry(max_delay_ms=...)")
     return policy
@@ -187,10 +191,12 @@ def _in_local_notation(text: str, schema: Mapping[str, Any], mark: DecimalMark) 
         AmbiguousError: the text has two meanings.
     """
     try:
+        # The schema of a `Decimal` is a union, one of whose members has the key `DECIMAL`.
         if any(isinstance(variant, Mapping) and DECIMAL in variant for variant in schema.get("anyOf", ())):
             return parse_number(text, mark)  # A `Decimal` stays a string, which preserves its digits.
         match schema.get("type"), schema.get("format"):
             case "integer" | "number" as json_type, _:
+                # `parse_number` returns the number as text, and `parse` reads that as JSON.
                 return parse(parse_number(text, mark, whole=json_type == "integer"), "number")
             case "string", "date":
                 return parse_date(text, mark)
@@ -299,8 +305,14 @@ def parse_input(words: Sequence[str], schema: dict[str, Any], subject: str) -> d
 def _sole_argument_from_pairs(pairs: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any] | None:
     """Return the argument of a workflow with a single parameter, built from pairs that name the argument's fields.
 
-    Return None if the pairs are not such fields. A pair with the parameter's own name is ambiguous: ``order={...}``
-    passes the whole argument, but ``order=5`` sets a field if the type declares a field ``order``.
+    None means that the pairs are not such fields, and `parse_input` reads them in the usual way. For the parameter
+    ``order``:
+
+        pairs            result
+        id=7             {"id": 7}, if the type accepts the field ``id``
+        order={...}      None: this is the whole argument, as are ``order=@FILE`` and ``order=null``
+        order=5          {"order": 5}, if the type declares a field ``order``
+        order=5 id=7     both as fields, if the type declares ``order`` or is a plain dict
     """
     main_name = bare_parameter_name(schema)
     declared_fields = bare_fields(schema)
@@ -355,10 +367,12 @@ def _arguments_from_word(word: str, main_name: str | None, schema: dict[str, Any
     wants_text = main_name is not None and is_text(main_schema, schema)
     if is_json_file(word) and not wants_text and not word.startswith("@") and os.path.isfile(word):
         word = "@" + word
+    # This reads the file or standard input, and returns any other word unchanged.
     text = text_of(word)
     is_from_json_file = word.startswith("@") and is_json_file(word)
     # A string parameter may itself take JSON as its text, so there an object holds arguments only if it names one.
     if text.lstrip()[:1] == "{" and (not wants_text or _has_any_key(text, schema["properties"])):
+        # An object with the main parameter's fields is wrapped under that parameter's name.
         return dict(as_named_fields(parse(text, subject), schema))
     if wants_text and is_from_json_file:
         return {str(main_name): _text_in_json_file(word, text, str(main_name), subject)}

@@ -4,8 +4,9 @@
 or a missing table, and that must not keep the site from starting. Such a module is deferred: the effects of the failed
 import are undone, and it is imported again before a run or a worker starts.
 
-Python removes a module from `sys.modules` when its import fails. This file calls such modules discarded, and tracks
-them as a mapping from the module's name to its old globals.
+A *deferred* module is the `workflows.py` or `tasks.py` that failed. The *discarded* modules are all that must be
+imported anew with it: those that Python has removed from `sys.modules` because the error passed through them, and those
+that depend on them. They are tracked as a mapping from the module's name to its old globals.
 """
 
 from __future__ import annotations
@@ -56,8 +57,8 @@ def _import_deferred() -> None:
             raise error
         # A registry such as Celery's keeps the function from the failed import. That function still uses the old,
         # incomplete globals, so fill them from the new module.
-        for module, old_globals in _deferred.pop(name, {}).items():
-            old_globals.update(getattr(sys.modules.get(module), "__dict__", {}))
+        for module_name, old_globals in _deferred.pop(name, {}).items():
+            old_globals.update(getattr(sys.modules.get(module_name), "__dict__", {}))
     _define_django_tasks()
 
 
@@ -106,8 +107,10 @@ def _try_import(name: str) -> Exception | None:
             module for module in new_modules if module.startswith(project_prefix) or not is_installed(module)
         }
         _discard_dependents(discarded, own_modules)
+        # These are osprotocol's own hooks, such as `on_start`.
         hooks.forget_hooks_of(discarded)
         _disconnect_receivers(discarded)
+        # If the module has failed before, keep the globals from that first failure.
         _deferred.setdefault(name, discarded)
         return error
     return None
@@ -139,6 +142,7 @@ def _disconnect_receivers(discarded: dict[str, dict[str, Any]]) -> None:
         with signal.lock:
             # The second item of an entry is the receiver, or a weak reference to it.
             signal.receivers = [entry for entry in signal.receivers if _module_of(entry[1]) not in discarded]
+            # Django caches the receivers of each sender, and clears this in its own `disconnect` too.
             signal.sender_receivers_cache.clear()
 
 

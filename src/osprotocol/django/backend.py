@@ -3,8 +3,12 @@
 When Django's ``@task`` creates a task, `Backend.validate_task` defines a workflow for it. `Backend.enqueue` starts a
 run of that workflow, and `Backend.get_result` turns the run into Django's `TaskResult` (see `task_results.py`).
 
-The declared task is the object that the decorator made. ``task.using(...)`` returns a copy with another queue, priority
-or backend. A run stores such differences in labels, from which `_enqueued_task` rebuilds the copy.
+A *task* is Django's here. The *declared task* is the object that the decorator made.
+``task.using(...)`` returns a copy with another queue, priority or backend. A run stores such differences in labels,
+from which `_enqueued_task` rebuilds the copy.
+
+The framework exists as two *packages*, `django.tasks` and its backport `django_tasks`, each with its own classes and
+signals. `package_of_task` returns the package of a task, and None for any other object.
 """
 
 from __future__ import annotations
@@ -98,6 +102,7 @@ class Backend(tasks_api.BaseTaskBackend):
 
     def validate_task(self, task: Any) -> None:
         """Check a task, and define its workflows. Django calls this for ``@task`` and for ``using()``."""
+        # Not `super()`, because the task may be from the other package than our base class.
         package_of_task(task).backends.base.BaseTaskBackend.validate_task(self, task)
         self._workflow_of(task)
 
@@ -111,11 +116,13 @@ class Backend(tasks_api.BaseTaskBackend):
         name: str = declared.module_path.encode("ascii", "backslashreplace").decode().replace("\\", "-")
         for queue in {declared.queue_name, *self.queues}:
             variant = name if queue == declared.queue_name else f"{name}:{queue}"
+            # Define the workflow if it is new, or if its name belongs to another function so far.
             if getattr(_task_by_workflow.get(variant), "func", None) is not declared.func:
                 _define_workflow(variant, declared, queue)
         return name
 
     def _workflow_of(self, task: Any) -> Workflow[..., Any]:
+        """Return the workflow of a task or of its copy, and define the workflow if necessary."""
         return find_workflow(self.define(_declared_task(task)))
 
     def _workflow_with_options(self, task: Any) -> Workflow[..., Any]:
@@ -145,6 +152,7 @@ class Backend(tasks_api.BaseTaskBackend):
         run = osprotocol.blocking().start(workflow, args, kwargs)
         result = task_results.new_result(task, run.id, args, kwargs, timezone.now())
         # The run may not be visible before the commit. Keep the result with each open transaction, for `get_result`.
+        # `open_blocks` returns the application's open ``atomic()`` blocks on a connection.
         for connection in filter(open_blocks, connections.all(initialized_only=True)):
             connection.on_commit(_UncommittedResult(result))
         signals_of(task).task_enqueued.send(type(self), task_result=result)
@@ -225,23 +233,23 @@ def _define_workflow(name: str, declared: Any, queue: str) -> None:
     """Define and register the workflow `name`, whose only step calls the function of a declared task."""
 
     def execute(args: list[Any] = [], kwargs: dict[str, Any] = {}) -> Any:  # noqa: B006 - they are only read
-        call = _TaskAttempt(args, kwargs)
+        attempt = _TaskAttempt(args, kwargs)
         try:
-            value = _as_json(call.function())
+            value = _as_json(attempt.function())
         except BaseException as error:
-            call.fail(error)
+            attempt.fail(error)
             raise
-        call.succeed(value)
+        attempt.succeed(value)
         return value
 
     async def execute_async(args: list[Any] = [], kwargs: dict[str, Any] = {}) -> Any:  # noqa: B006
-        call = await sync_to_async(_TaskAttempt)(args, kwargs)  # receivers of signals may use the ORM
+        attempt = await sync_to_async(_TaskAttempt)(args, kwargs)  # receivers of signals may use the ORM
         try:
-            value = _as_json(await call.function())
+            value = _as_json(await attempt.function())
         except (Exception, SystemExit) as error:
-            await sync_to_async(call.fail)(error)
+            await sync_to_async(attempt.fail)(error)
             raise
-        await sync_to_async(call.succeed)(value)
+        await sync_to_async(attempt.succeed)(value)
         return value
 
     function: Any = execute_async if inspect.iscoroutinefunction(declared.func) else execute
@@ -252,6 +260,7 @@ def _define_workflow(name: str, declared: Any, queue: str) -> None:
     # `__osp_arguments__` to convert them. The None stands in for Django's context argument.
     called = partial(declared.func, None) if declared.takes_context else declared.func
     function.__osp_arguments__ = partial(named_arguments, called)
+    # With `raises`, the run fails with the task's own exception instead of a `StepFailedError`.
     define_task(name=name, queue=queue, raises=(Exception,))(function)
     _task_by_workflow[name] = declared
 
@@ -269,6 +278,7 @@ class _TaskAttempt:
     def __init__(self, args: list[Any], kwargs: dict[str, Any]) -> None:
         claim = cast(RunningStep, current_step()).run
         state, self._clock = claim.state, claim.owner.clock
+        # `user` leaves out the labels that the engine keeps for itself.
         task = _enqueued_task(state.workflow, RunLabels(decode(state.labels)).user)
         self._sender = type(task.get_backend())
         # This is the first claim of the run, so there are no earlier attempts to read from the database.

@@ -63,10 +63,15 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
 
 
 def check_deployment(**_: Any) -> list[checks.CheckMessage]:
-    """Warn if the web server and the worker could use different files, depending on where they are started."""
+    """Warn if the web server and the worker could use different files, depending on where they are started.
+
+    That is so if ``OSP_URL`` is a relative path, or is not set, since the default database is found from the working
+    directory.
+    """
     address = os.environ.get("OSP_URL", "")
     if address:
         path = _file_of(address)
+        # None means that the address is not a file, as for PostgreSQL or a server.
         if path is None or path.is_absolute():
             return []
     hint = 'Set OSP_URL to a URL or an absolute path, such as BASE_DIR / "runs.db".'
@@ -90,7 +95,7 @@ def _check_sqlite(**_: Any) -> list[checks.CheckMessage]:
 
 
 def _locks_late(database: dict[str, Any]) -> bool:
-    """Return whether a database is SQLite, and its transactions take the write lock only at their first write."""
+    """Return whether an entry of ``DATABASES`` is SQLite with transactions that lock only at their first write."""
     if not database.get("ENGINE", "").endswith(("sqlite3", "spatialite")):
         return False
     mode = str(database.get("OPTIONS", {}).get("transaction_mode")).upper()

@@ -2,7 +2,10 @@
 
 A Django test case runs in a transaction that never commits, and each thread has its own connections. A step runs in
 another thread, so it would not see the test's data. `testing/blocking.py` therefore creates a `Lender` in the test's
-thread, and runs each step inside `Lender.lent`.
+thread, and runs each step inside `Lender.lent`. It also enters `Lender.committing_blocks`.
+
+There are two kinds of ``atomic()`` blocks: the test case's, which Django marks with ``_from_testcase``, and the
+application's. `open_blocks` returns only the application's.
 """
 
 from __future__ import annotations
@@ -70,6 +73,7 @@ class Lender:
                 return
             # If the block was rolled back, Django has already removed its callbacks.
             for _, callback, _ in list(connection.run_on_commit):
+                # This stores the deferred runs. The callback stays in the list, but a second call has no effect.
                 if isinstance(callback, AfterCommit):
                     callback()
             if self.can_lend:

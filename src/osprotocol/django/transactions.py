@@ -7,9 +7,13 @@ through `_store`, which chooses one of three ways:
 - Deferred: otherwise the caller gets handles at once, and an ``on_commit`` callback stores the runs.
 - Immediate: outside a transaction, the runs are stored at once.
 
+`starts` is a `StartBatch` (`_blocking/starts.py`), the runs of one call of `start` or `start_many`. `starts.store()`
+stores them now, on `options.connection` if that is set. `starts.route.call(function)` calls an async function with the
+client, on the client's event loop, and waits for the result. A run's `_data` is its input as JSON.
+
 The code relies on Django's list `connection.run_on_commit`, whose entries are ``(savepoint ids, callback, robust)``. A
-rollback to a savepoint removes the entries whose ids contain that savepoint. An interrupt is an exception that a signal
-handler raises, such as `KeyboardInterrupt`.
+rollback to a savepoint removes the entries whose ids contain that savepoint. An *interrupt* is an exception that a
+signal handler raises, such as `KeyboardInterrupt`. An *alias* is the name of a database in Django's settings.
 """
 
 from __future__ import annotations
@@ -128,8 +132,9 @@ def _can_join_transaction(starts: StartBatch, connection: Any) -> bool:
     )
     is_manual = _needs_manual_commit(connection)
 
-    async def ask(client: Client) -> bool:
+    async def can_join(client: Client) -> bool:
         engine: Any = engine_of(client)
+        # The runs are on a remote server.
         if engine.name != "embedded":
             return False
         # The runs are in SQLite, so they cannot really join. But a test client, which has `pending_starts`, can follow
@@ -138,6 +143,7 @@ def _can_join_transaction(starts: StartBatch, connection: Any) -> bool:
             return is_manual and engine.store.pending_starts is not None
         from osprotocol._postgres.caller.transaction import can_store_on
 
+        # `can_store_on` checks that the connection leads to the database of the runs.
         can_join_by_settings = _can_join_by_engine.setdefault(engine, {})
         if settings_key not in can_join_by_settings:
             can_join_by_settings[settings_key] = await can_store_on(
@@ -145,7 +151,7 @@ def _can_join_transaction(starts: StartBatch, connection: Any) -> bool:
             )
         return can_join_by_settings[settings_key]
 
-    return starts.route.call(ask)
+    return starts.route.call(can_join)
 
 
 def _needs_ordinary_start(starts: StartBatch) -> bool:
@@ -213,26 +219,28 @@ def _store_after_commit(starts: StartBatch, in_atomic: list[Any]) -> Handles:
                 f"a run of {workflow.name!r} would never start: it must wait for on_commit, which Django does not call "
                 f"for the database {open_connection.alias!r} with AUTOCOMMIT off; start it after transaction.commit()"
             )
-    key = callers_key or starts.route.call(lambda client: _new_key(engine_of(client)))
-    keys = [f"{key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [key]
-    ids = [derived_id(workflow.name, run_key) for run_key in keys]
+    batch_key = callers_key or starts.route.call(lambda client: _new_key(engine_of(client)))
+    idempotency_keys = (
+        [f"{batch_key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [batch_key]
+    )
+    ids = [derived_id(workflow.name, idempotency_key) for idempotency_key in idempotency_keys]
     ids_to_look_up = None if callers_key is None else ids
     all_exist = starts.route.call(lambda client: _validate_start(client, starts, ids_to_look_up))
     if all_exist:
-        # This starts nothing. It raises at once if their input differs.
+        # The caller's key has already started these runs, so this returns them, or raises if their input differs.
         return starts.store()
     input_by_id = {run_id: run._data for run_id, run in zip(ids, starts.runs, strict=True)}
     if callers_key is not None:
-        _check_deferred_keys(in_atomic[0], workflow, keys, input_by_id)
+        _check_deferred_keys(in_atomic[0], workflow, idempotency_keys, input_by_id)
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
-    waiting = _DeferredStarts(
-        starts.with_options(idempotency_key=key),
+    deferred = _DeferredStarts(
+        starts.with_options(idempotency_key=batch_key),
         handles,
         {open_connection.alias for open_connection in in_atomic},
         input_by_id,
     )
     for connection in in_atomic:
-        _register_on_commit(connection, AfterCommit(waiting, connection.alias))
+        _register_on_commit(connection, AfterCommit(deferred, connection.alias))
     return handles
 
 
@@ -262,6 +270,8 @@ def _register_on_commit(connection: Any, callback: AfterCommit) -> None:
         # Find the first entry that is not the callback of a start. The list is sorted by this key, with False first.
         index = bisect_left(entries, True, key=lambda entry: not isinstance(entry[1], AfterCommit))
         if index == len(entries) or not isinstance(entries[index][1], _HeldInterrupt):
+            # The entry has no savepoint ids, so no rollback to a savepoint removes it. It is not robust, so Django lets
+            # its interrupt propagate.
             entries.insert(index, (set(), _HeldInterrupt(), False))
         callback.held = entries[index][1]
     entries.insert(index, (_EarlierSavepoints(connection), *callback_and_robust))
@@ -311,6 +321,7 @@ def _check_deferred_keys(connection: Any, workflow: Any, keys: list[str], input_
                 continue
             # Different bytes can still mean the same arguments.
             if not workflow.parameters.is_same(earlier_input, digest_of_input(earlier_input), new_input):
+                # The empty `problem` selects the message "already used with another input".
                 raise IdempotencyConflictError(run_id, workflow.name, key, "")
 
 
@@ -391,7 +402,9 @@ class AfterCommit:
     """The ``on_commit`` callback of a deferred start, for one database. A second call has no effect.
 
     It raises nothing, because Django would then skip the later callbacks, including the other starts of the
-    transaction. `AtomicTransaction` in `_test_transactions.py` extends it, and has only `input_by_id`.
+    transaction. The only exception is an interrupt while `held` is None.
+
+    `AtomicTransaction` in `_test_transactions.py` extends the class, and has only `input_by_id`.
 
     Attributes:
         waiting: the runs to store.

@@ -1,13 +1,20 @@
 """`Cancel`, the options for cancelling a run.
 
-The time limit of the cleanup defaults to ten seconds, but that default differs from an explicit ten seconds: only under
-the default do the retry delays of cleanup steps not count. Most of the code here preserves that difference through
-copies, pickles and JSON. A timeout that the user has set is called the `Cancel`'s *own* timeout.
+A cancelled run has ten seconds for its cleanup. By default, the clock stops while a cleanup step waits for its retry,
+for up to an hour of such waits. If the user sets a timeout, even of ten seconds, the clock keeps running
+(`_runtime/core/cleanup_clock.py`). Such a timeout is the `Cancel`'s *own*, and `has_own_timeout` says so:
 
     written as                             `has_own_timeout`    in JSON
     Cancel()                               False                10000
     Cancel(graceful_timeout_ms=10_000)     True                 10000 and "hasOwnTimeout"
     Cancel(graceful_timeout_ms=5_000)      True                 5000
+
+`__post_init__` makes the flag True for any timeout other than the default. For exactly ten seconds, the flag comes
+from:
+
+- A call, or `dataclasses.replace`: `__init__` sets it unless the timeout is the very object `_DEFAULT_TIMEOUT_MS`.
+- JSON, which bypasses `__init__`: the key ``hasOwnTimeout``, which `to_wire` writes.
+- A pickle: the pickled attribute, which `__setstate__` reads.
 
 `_options.py` explains how option classes are validated, and why they have two docstrings.
 """
@@ -23,15 +30,17 @@ from osprotocol import _compat
 from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, duration_ms
 
 _DEFAULT_TIMEOUT_MS: Final = int("10000")
-"""The default time limit of the cleanup, which also serves as a sentinel.
+"""The default time limit of the cleanup, and the sentinel for "no timeout was passed".
 
-Only identity tells the first two cases in the table above apart. ``int("10000")`` creates an object that is not
-identical to any literal, so do not simplify it. None cannot be the sentinel, because users and stored JSON read the
-field as a number. A `Cancel` without its own timeout holds this very object, so `dataclasses.replace` and `asdict` pass
-it on as the default.
+``int("10000")`` creates an object that is not identical to any literal, so do not simplify it. None cannot be the
+sentinel, because users and stored JSON read the field as a number.
+
+The number is part of the stored format: if it changed, the 10000 in existing JSON would become an own timeout. `Policy`
+in `_lifecycle/policy.py` has the same default, and the two must agree.
 """
 _OWN_TIMEOUT: Final = "hasOwnTimeout"
-"""The name of `Cancel.has_own_timeout` in JSON, and of the feature by which a server announces that it accepts it."""
+"""The name of `Cancel.has_own_timeout` in JSON. A server also lists it among its features, to announce that it accepts
+the key."""
 
 
 @dataclass(frozen=True, init=False)
@@ -56,8 +65,10 @@ class Cancel(Options):
     before_cancel: Callable[[], Any] | None = field(default=None, metadata=NOT_SERIALIZED)
     after_cancel: Callable[..., Any] | None = field(default=None, metadata=NOT_SERIALIZED)
     # Not a field, so that a `Cancel` among a run's values compares, serializes and digests as in earlier releases.
+    # Pydantic passes this `InitVar` to `__post_init__`, which keeps it as a plain attribute.
     has_own_timeout: InitVar[bool] = False
 
+    # Old releases only: the decorator also accepts the other options by position.
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
         self,
@@ -92,6 +103,7 @@ class Cancel(Options):
                 count. You do not need it if you pass `graceful_timeout_ms`.
         """
         was_timeout_passed = graceful_timeout_ms is not _DEFAULT_TIMEOUT_MS  # by identity: an equal number counts
+        # `Options.__init__` has pydantic validate and set the fields, and then call `__post_init__`.
         super().__init__(
             reason=reason,
             graceful=graceful,
@@ -122,6 +134,7 @@ class Cancel(Options):
 
         Only then does the JSON need ``hasOwnTimeout``, which releases up to 0.5.0 reject.
         """
+        # This reads the attribute that `__post_init__` has set.
         return vars(self)["has_own_timeout"] and self.graceful_timeout_ms == _DEFAULT_TIMEOUT_MS
 
     def to_wire(self) -> dict[str, Any]:

@@ -1,4 +1,12 @@
-"""The wire models for a person's or group's *reach*: the addresses at which they get notifications."""
+"""The wire models for a person's or group's *reach*: the addresses at which they get notifications.
+
+A *channel* is a way to deliver them, such as mail or Slack. In Slack people can also vote, which is why a Slack account
+must be confirmed. The docstrings of the classes are published in the OpenAPI document.
+
+A new field of `Address` needs more than a line here. `_services/notifications/recipients.py` and `addresses.py` convert
+addresses to and from a form with other names (`outcomes` is ``wants_results``). And `Wire` rejects unknown keys, so a
+client of an earlier release cannot read a response that has the field.
+"""
 
 from __future__ import annotations
 

@@ -3,13 +3,14 @@
 `Foreground` in `foreground.py` creates a `Follower`, and calls `follow_to_end` and then `wait_for_child_rollbacks`.
 Unless the session is connected to a server, this process is also a worker and normally executes the run.
 
-To *leave* a run means to exit while it is unfinished, so that a worker or a later command can continue it. The first
-Ctrl-C asks the user whether to cancel the run or leave it, and this process starts no step while that question is open.
-Other stop signals leave the run without asking. `Interrupts` (`cli/interrupt.py`) receives the signals, and its
-`is_asking` says whether a signal is such a Ctrl-C. The question ends in one of these ways:
+To *leave* a run means to exit while it is unfinished, so that a worker or a later command can continue it. A *prompt*
+asks the user to answer a request. The *question* asks, after Ctrl-C, whether to cancel the run or leave it.
+`Interrupts` (`cli/interrupt.py`) receives the stop signals:
 
-- The user chooses to cancel, or the run ends meanwhile: the command follows the run to its end.
-- The user chooses to leave, or another signal arrives: `_leave` raises `DetachedError`.
+- A first Ctrl-C (`is_asking`) opens the question, during which this process starts no step. If the user cancels, or the
+  run ends meanwhile, the command follows the run to its end. Otherwise it leaves the run.
+- Any other stop signal (`must_stop`) leaves the run, even during the question.
+- A second Ctrl-C exits at once, from the signal handler.
 """
 
 from __future__ import annotations
@@ -105,6 +106,7 @@ class Follower:
         Raises:
             DetachedError: the command left the run unfinished.
         """
+        # `Interrupts` calls this on Ctrl-C before any task wakes, so that no step starts ahead of the question.
         self.interrupts.on_question = self._hold_steps
         # Completes on a signal that allows no question.
         forced_stop = asyncio.create_task(self.interrupts.must_stop.wait())
@@ -144,9 +146,9 @@ class Follower:
         engine: Any = engine_of(self.client)
         interrupts = self.interrupts
         # A Ctrl-C that has already been handled must not end this wait.
-        signal = interrupts.must_stop if interrupts.signal_received.is_set() else interrupts.signal_received
+        stop_event = interrupts.must_stop if interrupts.signal_received.is_set() else interrupts.signal_received
         self._release_steps()  # the run may have ended during the question after a Ctrl-C
-        interrupted = asyncio.create_task(signal.wait())
+        interrupted = asyncio.create_task(stop_event.wait())
         waiting = asyncio.create_task(wait_for_child_rollbacks(engine, self.execution.id))
         try:
             await asyncio.wait((waiting, interrupted), return_when=asyncio.FIRST_COMPLETED)
@@ -162,6 +164,8 @@ class Follower:
     async def _listen(self) -> None:
         """Trigger a refresh of the display on each event of the run."""
         with suppress(OSProtocolError):
+            # `snapshot.event` is the number of the newest event so far. An error ends only this listener, and
+            # `_refresh_loop` still polls.
             async for event in self.execution.events(after=self.execution.snapshot.event):
                 self._running_steps.apply(event)
                 if self.interrupts.is_asking and event.type == "run.cancelling":
@@ -219,6 +223,7 @@ class Follower:
 
     async def _print_pause(self, run: RunSnapshot) -> None:
         """Print how to resume the run, once for each pause, if the session is interactive."""
+        # `own_pause` ignores the pauses of child runs.
         pause = own_pause(run) if self.session.interactive else None
         if pause is not None and pause.since != self._paused_since:
             self._paused_since = pause.since
@@ -242,6 +247,7 @@ class Follower:
         """Answer a request from the file or by prompting the user; otherwise print how others can answer it."""
         if self.answers is not None:
             try:
+                # This returns the updated request, which may still be open.
                 request = await self.answers.answer(request)
             except CommandError as error:
                 advice = f"run {self.execution.id} is still waiting, answer with: {self.hints.answer(request)}"
@@ -278,7 +284,9 @@ class Follower:
             return await self._prompt_user(request)
         except OSProtocolError as error:
             say(f"  {clean(error)}")
+            # After these two errors, the request as it was shown needs no answer any more.
             return isinstance(error, RequestClosedError | StaleRequestError)
+        # The vote has counted, but the request needs more votes.
         if answered.status == "open":
             say(f"  {votes_and_expiry_text(answered)}; others answer with: {self.hints.answer(answered)}")
         return True
@@ -360,8 +368,8 @@ class Follower:
         # Wait for the debugger, because a `c` typed at its prompt must not cancel the run.
         while debugger.is_stopped():  # noqa: ASYNC110 - no event signals that the debugger has continued
             await asyncio.sleep(_REFRESH_INTERVAL_S)
-        hold = await self._hold_text()
-        question = f"\n{hold}\nCancel run {self.execution.id}, or leave it to continue later?"
+        hold_text = await self._hold_text()
+        question = f"\n{hold_text}\nCancel run {self.execution.id}, or leave it to continue later?"
         async with self._screen_lock:
             try:
                 self.display.hide()

@@ -3,9 +3,12 @@
 `ask_request` shows a request and submits the user's answer. `ask_value` and `ask_missing_fields` build a value from
 prompts. A `root` argument is the outermost schema, in which ``$ref`` is resolved.
 
-An *interrupt* is an input request that also accepts approve and reject, which the workflow receives as True and False.
-An *untyped* interrupt has no schema and accepts any value. That makes a *refusal*, a text such as "no", a trap: it is
-truthy, so ``if interrupt(...)`` takes it for an approval.
+An *interrupt* here is not a signal, but an input request from an agent graph's ``interrupt()``. It also accepts approve
+and reject, which the graph receives as True and False. An *untyped* interrupt has no schema and accepts any value. A
+*refusal*, a text such as "no", is then a trap: it is truthy, so ``if interrupt(...)`` takes it for an approval.
+
+`Terminal.ask` returns None once the input has ended. With ``fresh=True``, it ignores what was typed before the
+question. `clean` makes a text from outside safe to print, and `say` prints to standard error.
 """
 
 from __future__ import annotations
@@ -54,6 +57,7 @@ async def ask_value(
         InputEndedError: the input ended.
     """
     root = schema if root is None else root
+    # The plain schema has ``$ref`` followed, and the alternative null removed.
     plain = plain_schema(schema, root)
     if plain.get("type") == "object" and plain.get("properties"):
         say(f"{clean(prompt)}")
@@ -81,6 +85,7 @@ async def ask_value(
         except InvalidValueError:
             say(f"  not a valid {clean(json_type or 'JSON')} value")
             continue
+        # `Strictness.TYPE` allows what pydantic would convert, because the Python type validates the value later.
         problems = problems_in(value, full_schema, Strictness.TYPE)
         if not problems:
             return value
@@ -125,6 +130,7 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
         say(clean(starters_text(request.started_by, "  Started by ")))
     if request.message:
         say(f"  {clean(note_of(request))}")
+    # `original` is set only if an approver has edited the payload.
     if request.original is not None:
         editors = ", ".join(response.by for response in request.responses if response.changed)
         say(clean(f"  Changed by {editors}: {summary(changes_of(request), _MAX_CHANGES)}"))
@@ -137,6 +143,7 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     if request.kind == "input":
         value = await ask_answer(terminal, request)
     else:
+        # An attention request. Its answer is a word or an object, so the empty schema accepts anything.
         say(f"  Answer retry, or {_other_answer(request)}.")
         value = await ask_value(terminal, "Answer", {})
     return await request.respond(value)
@@ -181,7 +188,12 @@ def warn_of_refusal(answered: Request) -> None:
 
 
 def _other_answer(request: Request) -> str:
-    """Return the alternative to ``retry`` for an attention request, as the end of "Answer retry, or ..."."""
+    """Return the alternative to ``retry`` for an attention request, as the end of "Answer retry, or ...".
+
+    It depends on why the run has stopped, in the order of the tests: a saga's undo needs a decision, the code has
+    ignored a rejected approval, a call differs from the recorded one (the payload has ``accept``), or a step was
+    interrupted.
+    """
     if is_about_undo(request.kind, request.payload):
         return "skip"
     if is_about_rejection(request.kind, request.payload):
@@ -192,19 +204,19 @@ def _other_answer(request: Request) -> str:
 
 def votes_and_expiry_text(request: Request) -> str:
     """Return the votes, missing voters and expiry; empty if anyone's single answer decides and nothing expires."""
-    parts = []
+    clauses = []
     if request.kind == "input" and request.approvers:
-        parts.append(f"for {clean(', '.join(request.approvers))}")
+        clauses.append(f"for {clean(', '.join(request.approvers))}")
     elif request.approvers or max(request.required_approvals, request.reject_threshold) > 1:
         approvals = approvals_of(request)
-        parts.append(tally(approvals, request.required_approvals))
+        clauses.append(tally(approvals, request.required_approvals))
         if rejections := len(request.responses) - approvals:
-            parts[0] += f", {tally(rejections, request.reject_threshold, 'rejection')}"
-        parts.append(f"waiting for {clean(missing_voters(request))}")
+            clauses[0] += f", {tally(rejections, request.reject_threshold, 'rejection')}"
+        clauses.append(f"waiting for {clean(missing_voters(request))}")
     if request.expires_at is not None:
         verdict = expiry_verdict(auto_approve=True) if request.auto_approve_on_timeout else "expires"
-        parts.append(f"{verdict} {format_when(request.expires_at)}")
-    return "; ".join(parts)
+        clauses.append(f"{verdict} {format_when(request.expires_at)}")
+    return "; ".join(clauses)
 
 
 def _kind_with_article(kind: str) -> str:
@@ -217,6 +229,7 @@ def show_payload(payload: Any, request_id: str) -> None:
     if payload is None:
         return
     readable = with_documents_described(payload)
+    # Records are JSON objects in a list, which are printed as a table.
     if has_records(readable):
         lines = lines_with_tables(readable, width_of(sys.stderr) - len(_MARGIN))
     else:
@@ -237,15 +250,15 @@ def _truncated(lines: list[str], request_id: str) -> list[str]:
 
 def _plain_lines(payload: Any) -> list[str]:
     """Return a ``name: value`` line for each field of a payload. A value with several lines is indented below."""
-    parts = payload.items() if isinstance(payload, dict) else [("", payload)]
+    fields = payload.items() if isinstance(payload, dict) else [("", payload)]
     lines: list[str] = []
-    for name, value in parts:
-        text = pretty(value).splitlines() or [""]
-        if len(text) == 1:
-            lines.append(f"{clean(name)}: {text[0]}" if name else text[0])
+    for name, value in fields:
+        value_lines = pretty(value).splitlines() or [""]
+        if len(value_lines) == 1:
+            lines.append(f"{clean(name)}: {value_lines[0]}" if name else value_lines[0])
         else:
             lines += [f"{clean(name)}:"] if name else []
-            lines += [f"  {line}" for line in text]
+            lines += [f"  {line}" for line in value_lines]
     return lines
 
 
@@ -263,6 +276,7 @@ async def _ask_approval(terminal: Terminal, request: Request) -> Request:
             show_payload(edited_payload, request.id)
             if changes := changes_between(request.payload, edited_payload, request.schema_):
                 say(clean(f"  You changed: {summary(changes, _MAX_CHANGES)}"))
+        # This matches only a yes, so the next branch is left with a no.
         elif _YES_OR_NO.get(word.lower()):
             return await request.approve(reason.strip() or None, value=edited_payload)
         elif word.lower() in _YES_OR_NO:

@@ -65,7 +65,8 @@ class ShownRun(NamedTuple):
         large_input: the description of an input that is too large to show; otherwise None.
         chapter: a description of the current chapter; None for the first.
         requests: the run's open requests.
-        started: the runs that its steps have started.
+        steps: all recorded operations, including sleeps and child runs. A step's `key` is its position.
+        started: the runs that its steps have started, with a summary of each in `outline_by_key`.
         result: None unless the run has completed. If `large_result` is set, it is only a preview.
         large_result: the description of a result that is too large to show; otherwise None.
     """
@@ -89,11 +90,13 @@ def write_run(shown: ShownRun, *, is_brief: bool) -> None:
     write_facts(_other_facts(shown), name_width=_NAME_WIDTH)
     _write_cause(run, shown.steps, is_brief=is_brief)
     _write_open_requests(run, shown.requests, is_brief=is_brief)
+    # The brief form may leave steps out, and returns only the steps that it has printed.
     listed_steps = write_steps(run.id, shown.steps, shown.started.outline_by_key, is_brief=is_brief)
     write_checkpoints(run.id, shown.steps, is_brief=is_brief)
     if shown.result is not None:
         write("Result:")
         _write_text(pretty(shown.result), f"osp show {run.id} --value result", is_brief=is_brief)
+    # For each value of which only a preview was shown, name the command that prints all of it.
     report_truncation(run.id, "input", shown.large_input)
     report_truncation(run.id, "result", shown.large_result)
     for step in listed_steps:
@@ -101,6 +104,7 @@ def write_run(shown: ShownRun, *, is_brief: bool) -> None:
 
 
 def _state_facts(run: RunSnapshot, *, is_brief: bool) -> dict[str, object]:
+    """Return the first block of facts: which run this is, its status, and why it has that status."""
     return {
         "Run": run.id,
         "Title": custom_title(run),
@@ -128,6 +132,7 @@ def _next_try_text(run: RunSnapshot) -> str | None:
 
 
 def _other_facts(shown: ShownRun) -> dict[str, object]:
+    """Return the second block of facts: the run's input, its related runs, and where and when it ran."""
     run = shown.run
     origin = f"{run.origin.kind} of {run.origin.run_id}" if run.origin else None
     if run.origin and run.origin.after_step:
@@ -162,6 +167,7 @@ def _input_text(shown: ShownRun) -> str | None:
 
 
 def _waits_text(run: RunSnapshot, *, is_brief: bool) -> str:
+    """Return the fact "Waits for". Open requests and pauses are not in it, because they are printed elsewhere."""
     waits = list(filter(None, map(_wait_text, run.waiting_on)))
     if is_brief and len(waits) > _MAX_BRIEF_WAITS:
         waits[_MAX_BRIEF_WAITS:] = [
@@ -197,6 +203,7 @@ def _write_cause(run: RunSnapshot, steps: Sequence[StepRecord], *, is_brief: boo
     if run.error.traceback:
         _write_text(clean(run.error.traceback, lines=True), command, is_brief=is_brief)
     for step in steps:
+        # The error of a failed step has that step's position in its details.
         if step.key == run.error.details.get("position") and step.arguments:
             write(f"Arguments of {clean(step.name)}:")
             _write_text(pretty(step.arguments), command, is_brief=is_brief)
@@ -217,12 +224,14 @@ def _write_text(text: str, command: str, *, is_brief: bool) -> None:
 
 
 def _write_open_requests(run: RunSnapshot, requests: Sequence[Request], *, is_brief: bool) -> None:
+    """Print the open requests, each with its approvers' edits, its starters and its note."""
     listed = requests[:_MAX_BRIEF_WAITS] if is_brief else requests
     for request in listed:
         line = f"  {request.id}  {request.kind}: {short(request.prompt)}"
         line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(request)) else ""
         line += clean(starters_text(request.started_by, ", started by "))
         line += f"\n  {clean(note_of(request))}" if request.message else ""
+        # This is an attention request from the rollback of a saga.
         if is_about_undo(request.kind, request.payload):
             line += f"\n  'osp show {request.id}' explains the answers retry and skip"
         write("Open request:\n" + line)

@@ -38,8 +38,9 @@ STATE_SCHEMA = {
         "waitsFor": {"type": "array", "items": _TEXT, "description": "What else the run waits for."},
     },
 }
-"""The output schema of the MCP tools, which matches any result of `state_of`. A workflow's own output schema would not
-do, because a result may be redacted or come from older code."""
+"""The output schema of the MCP tools. It allows keys that it does not list, such as ``waitingOn``, so it matches any
+result of `state_of`. A workflow's own output schema would not do, because a result may be redacted or come from older
+code."""
 _RUN_FIELDS = {"cancelling", "spending", "start_at", "timeout_at"}
 """The fields of `RunSnapshot` that `state_of` adds for an unfinished run, if they are set."""
 _LABEL_BY_DETAIL = {
@@ -69,7 +70,8 @@ def text_of(value: Any) -> str:
 
 
 def failure_of(run: RunSnapshot) -> str | None:
-    """Return why a run that has ended has no result; None if it has a result."""
+    """Return why an ended run has no result; None if the run has a result."""
+    # `damaged` describes what is wrong with the run's stored record, whatever its status.
     if run.damaged is not None:
         return f"run {run.id}: {run.damaged}"
     match run.status:
@@ -101,12 +103,15 @@ async def state_of(gateway: Gateway, update: Update) -> dict[str, Any]:
         return {**state, "result": await result_of(gateway, update)}
     if run.progress.message:
         state["progress"] = run.progress.message
+    # These include the requests of the child runs that the run waits for.
     requests = await open_requests(gateway.engine, update)
     if requests:
         state["requests"] = [await _request_fields(gateway, request) for request in requests]
-    # A wait for a message counts as another wait, even if it has a request id.
+    # Waits for people are already in "requests". A wait for a message has a request id too, but `open_requests` does
+    # not list it, so it belongs here.
     other_waits = [wait for wait in run.waiting_on if wait.request_id is None or wait.kind == "message"]
     wait_texts = [describe_wait(wait) for wait in other_waits]
+    # `stuck` says why the run cannot continue, for example that no worker has its workflow.
     if run.stuck:
         wait_texts.append(run.stuck)
     if wait_texts:
@@ -128,6 +133,7 @@ async def _request_fields(gateway: Gateway, request: Request) -> dict[str, Any]:
     files = attachments_in([request.payload, request.original])
     if files:
         fields["files"] = [{**file._asdict(), "url": gateway.file_url(request, file.sha256)} for file in files]
+    # `seen` is the request's version. An answer that quotes it is rejected if the request has changed since.
     return {**fields, "seen": request.seen, "toAnswer": await gateway.answer_instructions(request)}
 
 
