@@ -1,8 +1,8 @@
 """`File` and `Link`: documents that people open before they approve.
 
 Both are immutable values that may appear anywhere in a payload. In JSON, each is an object with a marker key, ``$file``
-or ``$link``. A file's content is normally inline, in base64. The engine stores it apart from the JSON instead; see
-`contents_in` and `_values/attachments.py`.
+or ``$link``, whose value is the file's name or the URL. A file's content is normally inline, in base64. The engine
+stores it apart from the JSON instead; see `contents_in` and `_values/attachments.py`.
 """
 
 from __future__ import annotations
@@ -76,6 +76,7 @@ class Document:
 
     @classmethod
     def _from_json(cls, fields: Mapping[str, Any]) -> Document:
+        """Build a document from a JSON object whose keys `validate` has checked."""
         raise NotImplementedError
 
     def _key(self) -> tuple[Any, ...]:
@@ -97,6 +98,7 @@ class Document:
         """
         if isinstance(value, cls):
             return value
+        # The object must have every required key, and no unknown key.
         if not isinstance(value, Mapping) or not set(cls._REQUIRED) <= value.keys() <= cls._FIELDS.keys():
             raise ValueError(f"must be a {cls.__name__}: an object with the fields {', '.join(cls._FIELDS)}")
         try:
@@ -193,6 +195,7 @@ class File(Document):
 
     @classmethod
     def _from_json(cls, fields: Mapping[str, Any]) -> File:
+        # Inside `contents_in`, the content is found by its digest. Otherwise it must be inline.
         data = (_content_by_digest.get() or {}).get(str(fields.get("sha256")))
         if data is None:
             try:
@@ -269,6 +272,8 @@ def parse_url(text: str) -> Url:
         url = None
     if url is None or url.scheme not in ("https", "http") or not url.host:
         raise InvalidOptionError("Link.url", "must be a whole address that begins with https:// or http://")
+    # These could mislead an approver: ``https://bank.com@evil.com`` leads to evil.com, and the parser drops tabs and
+    # newlines.
     if url.username or url.password or has_invisible(text) or "\n" in text or "\t" in text:
         raise InvalidOptionError("Link.url", "must not contain a user name, a password or invisible characters")
     return url

@@ -5,7 +5,10 @@ a remote server, and `server/auth/scoped_engine.py` wraps an engine to apply a u
 are commands for `Engine.execute`, so a new command needs no new method.
 
 The module also has the types that cross the interface, and the context variables that say who is acting. The *starters*
-of a run are the people who started it; `four_eyes` bars them from approving its requests.
+of a run are the people who started it; the option `four_eyes` of an approval bars them from approving.
+
+Three things have similar names. A *message* is sent to a run and gets no reply. A *call* is a message that waits for
+the run's reply. A *request* goes the other way: the run asks people for an approval, an input or attention.
 """
 
 from __future__ import annotations
@@ -152,7 +155,7 @@ class Filter:
     arguments: str | None = None
 
     def _bounded(self, now: datetime) -> Filter:
-        """Limit a search of arguments to the last 24 hours, unless the filter has a time of its own."""
+        """Return the filter with a search of arguments limited to the last 24 hours, unless it has a bound in time."""
         has_time = self.started_after or self.started_before or self.ended_after or self.ended_before
         return replace(self, started_after=now - timedelta(days=1)) if self.arguments and not has_time else self
 
@@ -193,7 +196,9 @@ def to_retry(chosen: Filter, again: bool = False) -> Filter:
     return replace(
         chosen,
         status=chosen.status or (RunStatus.FAILED,),
+        # In a `Filter`, None matches both kinds of run, and False only the runs without a successor.
         continued=False if chosen.continued is None and not again else chosen.continued,
+        # A filter by parent asks for child runs, so they are not left out then.
         children=False if chosen.children is None and chosen.parent_id is None else chosen.children,
     )
 
@@ -341,7 +346,7 @@ class Engine(Protocol):
     after the returned one; it must be a bound method, because it is held weakly. A `cursor` is the `next_cursor` of the
     previous page, or None for the first page.
 
-    A method that has a body here is optional, and the body is its fallback.
+    A method with code after its docstring is optional, and that code is its fallback. An engine implements all others.
     """
 
     name: str
@@ -503,6 +508,7 @@ class Engine(Protocol):
         """Prune like `prune`, and also report what remains. With `started`, also remove the runs that these started."""
         if started:
             raise NotSupportedError("pruning started runs", self.name, "delete them by their ids")
+        # An empty filter selects every run, so it is not passed on.
         return Removed(runs=await (self.prune(older_than) if only == Filter() else self.prune(older_than, only)))
 
     async def backup(self, target: Path) -> None:

@@ -3,6 +3,10 @@
 The engine calls `_on_update` with an `Update` whenever the run changes. The handle keeps the newest update, so its
 properties need no query, and wakes the tasks that wait for the run's end. The methods that control the run send a
 command through `_execute`. Those that answer or add requests are in `_client/execution_requests.py`.
+
+A handle is made in three moves, as in `_load`: create it, pass its `_on_update` to the engine as the listener, and give
+the update that the engine returns to `_begin`. `Update.event` is the number of the run's newest event, and so orders
+the updates. `Engine.notices` logs alerts for the person who runs this process (`_text/alerts.py`).
 """
 
 from __future__ import annotations
@@ -87,7 +91,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         self._waiting: tuple[asyncio.Future[None], ...] = ()
         # Whether the engine has stopped sending updates, because the run was deleted or the client closed.
         self._is_gone = False
-        # False after a start in the caller's transaction, until a read has found the run.
+        # False after a start in the caller's transaction, until a read has found the run. `_run.py` sets it.
         self._is_committed = True
         # The queues of the open `_listening` blocks.
         self._interested: tuple[asyncio.Queue[Update], ...] = ()
@@ -114,6 +118,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
             self._is_gone = True
             self._wake()
             for queue in self._interested:
+                # Repeat the last update, only to wake the queue's reader.
                 queue.put_nowait(self._update)
             return
         self._is_gone = False
@@ -146,10 +151,12 @@ class Execution(ExecutionRequests, Generic[R_co]):
         """Alert the process that awaits the run if the run or a child needs attention, which nobody else may notice."""
         requests = update.requests()
         waits = [(update.run_id, request.id, request.prompt) for request in requests if request.kind == "attention"]
+        # Only a run without open requests of its own is searched for child runs that need attention.
         for run_id, request_id, prompt in waits if requests else update.attention_below():
             self._engine.notices.needs_attention(run_id, request_id, prompt)
 
     def _wake(self) -> None:
+        """Wake every task that waits in `_finished`."""
         waiting, self._waiting = self._waiting, ()
         for future in waiting:
             if not future.done():  # whoever waited may have been cancelled
@@ -244,6 +251,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
             InvalidTransitionError: the run has ended.
             InvalidAnswerError: the run is waiting for this message, but the value does not fit its type.
         """
+        # A message to one run needs no key, hence "". The engine returns how many runs were waiting.
         return await self._engine.send(message_of(name, value, "", id, by), self.id) > 0
 
     async def call(
@@ -325,18 +333,22 @@ class Execution(ExecutionRequests, Generic[R_co]):
                 self._report_attention(self._update)
             future = asyncio.get_running_loop().create_future()
             self._waiting = (*self._waiting, future)
+            # Two optional hooks learn that a wait begins. The test client uses `on_wait` to detect a stuck run.
             if self._engine.notices.on_pending is not None:
                 self._engine.notices.on_pending()
             if self._engine.notices.on_wait is not None and not has_timeout:
                 self._engine.notices.on_wait(self, future)
+            # `running` is None outside a run, an `OwnCode` in workflow code, and otherwise the calling step.
             if (step := running.get()) is None or isinstance(step, OwnCode):
                 await future
                 continue
+            # Tell the runtime that the step waits for this run (True), and later that it no longer does (False).
             step._note_wait(self.id, True)
             try:
                 await future
             finally:
                 step._note_wait(self.id, False)
+        # Wait for the callbacks, such as `on_complete`.
         await self._engine.settled(self._update.run_id)
 
     async def _check_committed(self) -> None:
@@ -349,6 +361,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     async def _result(self) -> R_co:
         """Wait for the run's end, and return its result or raise its error."""
+        # Only a note for the alerts: this caller will see a failure of the run, unless it gives up.
         self._engine.notices.await_result(self._update.run_id)
         try:
             await self._finished()
@@ -356,6 +369,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
             self._engine.notices.give_up_result(self.id)
             raise
         if self._update.status is RunStatus.COMPLETED:
+            # Not every update of a completed run carries the result.
             if self._value is None:
                 await self.refresh()
             value = self._value
@@ -382,7 +396,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     async def _read(self, digest: str) -> bytes:
         """Return the stored JSON of a large value of the run."""
-        return b"".join([part async for part in self._engine.read_value(self.id, digest)])
+        return b"".join([chunk async for chunk in self._engine.read_value(self.id, digest)])
 
     async def steps(self) -> list[StepRecord]:
         """List the steps, sleeps, requests and child runs of the run in the order in which they started.
@@ -591,6 +605,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
             AlreadyRetriedError: the run already has a successor.
             InvalidTransitionError: the run has not failed or been cancelled, or its cleanup steps have run.
         """
+        # A retry has no `after_step`.
         return await self._take_over("retry", None, again, by)
 
     async def fork(self, after_step: str | None = None, *, by: str | None = None) -> Execution[R_co]:
@@ -614,6 +629,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         Raises:
             InvalidOptionError: `after_step` does not name exactly one completed step.
         """
+        # False is `again`, which applies only to a retry.
         return await self._take_over("fork", after_step, False, by)
 
     async def _take_over(self, kind: str, after_step: str | None, again: bool, by: str | None) -> Execution[R_co]:
@@ -629,6 +645,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     @property
     def _responder(self) -> Responder:
+        """The object through which a `Request` of this run sends its answer."""
         return Responder(self._engine, self.id, self._on_update)
 
     async def attend(self, ask: Callable[[Request], Awaitable[object]]) -> RunStatus:
@@ -666,6 +683,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     @property
     def _gates(self) -> Gates:
+        """The object with which the methods of `ExecutionRequests` add requests to the run from outside."""
         return Gates(self._engine, lambda: self._update, self._listening, self._execute, self._read)
 
     def __repr__(self) -> str:

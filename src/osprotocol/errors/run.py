@@ -1,7 +1,9 @@
 """Errors about one run, or about one of its requests.
 
-`errors/root.py` explains the class attributes (`code`, `_text`, `_addition`, `rest`), and how to add an error. The
-first line of each class's docstring is the title of its HTTP error response.
+`code` names an error in JSON. Its message is `_text`, formatted with the error's attributes, unless the class has its
+own `__str__`. `rest` follows a truncated message, and says where to find all of it. A constructor passes all its
+arguments on in order, because the error is rebuilt from `args`. The first line of each class's docstring is the title
+of its HTTP error response. `errors/root.py` explains `_addition`, and how to add an error.
 
 Take care when you reword an error that workflow code can catch, such as `StepFailedError`. The code may pass the
 message to a step, and a replay must then see the same text. `_wording` has the parts of messages that other code
@@ -290,6 +292,7 @@ class PartialFailureError(RunError):
     def __init__(self, run_id: str, total: int, failures: tuple[tuple[int, str, str], ...]) -> None:
         super().__init__(run_id, total, failures)
         self.total, self.failures = total, tuple(FailedItem(*failure) for failure in failures)
+        # The results are not in `args`, so a rebuilt error does not have them.
         self.results: list[Any] = []
 
     def __str__(self) -> str:
@@ -434,6 +437,7 @@ class AmbiguousRequestError(RequestError):
     code = "ambiguous-request"
 
     def __init__(self, run_id: str, request_id: str, kind: str, open_ids: tuple[str, ...]) -> None:
+        # `request_id` is empty, since the caller has named no request.
         super().__init__(run_id, request_id, kind, open_ids)
         self.kind, self.open_ids = kind, open_ids
 

@@ -1,7 +1,11 @@
 """Errors in the code or the HTTP request that uses osprotocol.
 
-`errors/root.py` explains the class attributes (`code`, `_text`, `_addition`), and how to add an error. The first line
-of each class's docstring is the title of its HTTP error response.
+`code` names an error in JSON. Its message is `_text`, formatted with the error's attributes, unless the class has its
+own `__str__`. A constructor passes all its arguments on in order, because the error is rebuilt from `args`. The first
+line of each class's docstring is the title of its HTTP error response. `errors/root.py` explains `_addition`, and how
+to add an error.
+
+A *request* in this file is an HTTP request. Errors about a run's requests to people are in `run.py`.
 """
 
 from __future__ import annotations
@@ -79,6 +83,7 @@ class NoClientError(UsageError):
 
     def _with_advice(self, advice: str) -> NoClientError:
         """Replace the advice to connect, for cases where a connection would not help, and return this error."""
+        # `_verbatim` replaces the message from `_text`.
         self._verbatim = f"{self.reason}; {advice}"
         return self
 

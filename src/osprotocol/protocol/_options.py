@@ -4,6 +4,10 @@ Options are constructed by users and also arrive as JSON over HTTP. Pydantic val
 becomes a one-line `InvalidOptionError`. In the functions here, the parameter `option` is the name under which that
 error reports the value, such as ``RunOptions.retry``.
 
+A subclass is a frozen dataclass with ``init=False``. Its own `__init__` converts the arguments and calls
+`Options.__init__`, in which pydantic validates and sets the fields, and then calls `__post_init__`. Options from JSON
+bypass `__init__`, so a check that must always apply belongs in `__post_init__`.
+
 Mind the units: a bare number means milliseconds to `duration_ms`, and seconds to `parse_duration` and
 `parse_duration_ms`.
 """
@@ -157,6 +161,7 @@ def reject_dict(value: object, class_name: str, option: str) -> None:
             option_class for option_class in Options.__subclasses__() if option_class.__name__ == class_name
         )
         value = with_snake_case_keys(value, option_class._parameters(), option)
+        # Functions and nested dicts are abbreviated in the suggested call.
         text_by_name = {
             name: "..." if callable(argument) or isinstance(argument, dict) else repr(argument)
             for name, argument in value.items()

@@ -69,6 +69,8 @@ class Budget(Options):
         # Pydantic calls this after `__init__`, and also for a budget from JSON, which bypasses `__init__`.
         if self.usd is None and self.tokens is None:
             raise InvalidOptionError("Budget", "needs usd, tokens or both")
+        # `parts_of` and `count_of` raise for an invalid amount. They allow 0, which is valid for spending but not for a
+        # budget.
         if self.usd is not None and not parts_of(self.usd, "Budget.usd"):
             raise InvalidOptionError("Budget.usd", "must be more than 0")
         if self.tokens is not None and not count_of(self.tokens, "Budget.tokens"):
@@ -94,10 +96,10 @@ def parts_of(usd: Any, option: str) -> int:
 
 
 def count_of(tokens: Any, option: str) -> int:
-    """Validate a number of tokens, and return it.
+    """Validate a number of language model tokens, and return the number.
 
     Raises:
-        InvalidOptionError: it is not a whole number, negative, or over SPENT_TOKENS.
+        InvalidOptionError: the value is not a whole number, is negative, or is over SPENT_TOKENS.
     """
     if isinstance(tokens, bool) or not isinstance(tokens, int) or tokens < 0:
         raise InvalidOptionError(option, f"must be a whole number of tokens, at least 0, not {tokens!r:.60}")
@@ -108,8 +110,8 @@ def count_of(tokens: Any, option: str) -> int:
 
 def dollars(usd: float) -> str:
     """Format an amount for people: ``$1,204.50``, or ``$0.0004`` where cents are too coarse."""
-    whole, _, cents = f"{usd:,.4f}".partition(".")
-    return f"${whole}.{cents.rstrip('0').ljust(2, '0')}"
+    whole, _, decimals = f"{usd:,.4f}".partition(".")
+    return f"${whole}.{decimals.rstrip('0').ljust(2, '0')}"
 
 
 def spent_text(usd: float, tokens: int, budget_usd: float | None, budget_tokens: int | None) -> str:

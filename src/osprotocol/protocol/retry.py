@@ -1,5 +1,8 @@
 """`Retry`, the option that says how a failed step or run is retried, and the exception `RetryLater`.
 
+`Retry` must know which arguments the caller has omitted (`_DEFAULTS`), for two reasons: it warns only if a chosen
+`backoff` meets the default `max_delay_ms`, and old releases had other defaults. The *cap* is `max_delay_ms`.
+
 `_options.py` explains how option classes are validated, and why they have two docstrings.
 """
 
@@ -110,6 +113,7 @@ class Retry(Options):
     field. Old releases only: `_runtime/compat/first_release.py` gives these options the defaults of the first
     release."""
 
+    # Old releases only: the decorator also accepts the other options by position.
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
         self,
@@ -162,6 +166,7 @@ class Retry(Options):
             on_retry=on_retry,
             **passed,
         )
+        # The class is frozen, so a plain assignment would raise.
         object.__setattr__(self, "_defaulted", frozenset(_DEFAULTS.keys() - passed.keys()))
         # Warn a user who has chosen a backoff, but may not know that the default cap cuts it short.
         if "backoff" in passed and "max_delay_ms" not in passed and (cap_s := self._reached_cap_s()):

@@ -3,6 +3,9 @@
 `_options.py` explains how option classes are validated, and why they have two docstrings. Options are stored and sent
 as JSON, and earlier releases reject keys that they do not know, so `RunOptions.to_wire` omits a newer option unless it
 is set. ``import osprotocol`` must stay fast, so this module avoids slow imports.
+
+In this file, a new option needs a field, an argument of `__init__`, an entry in both docstrings and in
+`RunOptionsDict`, and its JSON key in `_NEWER_KEYS`. If it can hold a function, add it to `has_functions`.
 """
 
 from __future__ import annotations
@@ -164,6 +167,7 @@ class RunOptions(Options, Generic[_R_contra]):
     queue: str | None = None
     expires: datetime | timedelta | None = None
 
+    # Old releases only: the decorator also accepts the options by position.
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
         self,
@@ -252,6 +256,7 @@ class RunOptions(Options, Generic[_R_contra]):
             if isinstance(moment, datetime) and moment.tzinfo is None:
                 raise InvalidOptionError(option, "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
         if isinstance(self.expires, timedelta):
+            # This only validates the duration.
             duration_ms(self.expires, "expires", least=1)
         elif self.expires is not None and 0 < self.expires.timestamp() * 1_000 <= limits.DURATION_MS:
             # So early a date is a mistake: in JSON, pydantic reads "90" as 90 seconds after 1970, and not as a
@@ -275,13 +280,14 @@ class RunOptions(Options, Generic[_R_contra]):
         if self.cancel is not None:
             # Pydantic serializes only fields, and `Cancel.to_wire` may add ``hasOwnTimeout``.
             wire["cancel"] = self.cancel.to_wire()
+        # An unset option is None, or an empty list for `inherited_labels`.
         return {name: value for name, value in wire.items() if name not in _NEWER_KEYS or value not in (None, [])}
 
     @property
     def _has_explicit_default_timeout(self) -> bool:
-        """Whether the cleanup's timeout is explicitly set to its default value.
+        """Old releases only: whether the JSON has ``cancel.hasOwnTimeout``, which releases up to 0.5.0 reject.
 
-        The JSON then has ``cancel.hasOwnTimeout``, which releases up to 0.5.0 reject.
+        It has that key if the user has explicitly set the cleanup's timeout to its default value.
         """
         return self.cancel is not None and self.cancel._has_explicit_default_timeout
 

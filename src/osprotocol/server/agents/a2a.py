@@ -7,6 +7,9 @@ tasks a *context*. ``/a2a`` offers every workflow, and ``/a2a/WORKFLOW`` offers 
 `_handle_call` validates each call and dispatches it to `_A2AMethods`. `a2a_messages.py` reads incoming messages,
 `a2a_tasks.py` renders runs as tasks, and `a2a_responses.py` sends the responses that take time. An `Update`
 (see `engine.py`) is the current state of a run, and its ``read()`` returns the whole snapshot.
+
+`state` is the server's state, with a client that is limited to the caller's permissions. A *task state* is A2A's name
+for a run's status, such as ``TASK_STATE_WORKING``. A message's *parts* are its pieces of content.
 """
 
 from __future__ import annotations
@@ -129,6 +132,7 @@ async def get_card(state: RequestState, principal: Reader) -> Response:
 @router.get("/a2a/{workflow}/.well-known/agent-card.json")
 async def get_card_of_workflow(workflow: str, state: RequestState, principal: Reader) -> Response:
     """The card of an agent with a single workflow as its skill, so that a message need not name the skill."""
+    # This raises if the caller has no such workflow.
     info = describe_workflow(state, workflow)
     return _card_response(agent_card([info], info.name, f"{state.address}/a2a/{workflow}"))
 
@@ -268,6 +272,7 @@ class _A2AMethods:
         digest = _message_digest(self.gateway.person, message)
         options = RunOptions(
             labels={
+                # A message without a context begins a new one, whose id stays the same if the message is resent.
                 CONTEXT_LABEL: message.get("contextId") or digest[:32],
                 MESSAGE_LABEL: message["messageId"][: limits.LABEL_VALUE_CHARACTERS],
             },
@@ -281,6 +286,7 @@ class _A2AMethods:
 
     def _workflow_for(self, message: dict[str, Any]) -> WorkflowInfo:
         """Return the workflow that a message starts: the URL's, else its ``metadata.skill``, else the only one."""
+        # Unlike `Engine.workflows`, the catalog gives the names without describing every workflow.
         catalog = self.gateway.engine._catalog()
         metadata = message.get("metadata")
         name = self._workflow or (metadata.get("skill") if isinstance(metadata, dict) else None)
@@ -325,6 +331,7 @@ class _A2AMethods:
         if update.status.is_final:
             raise A2AError("TASK_NOT_CANCELABLE", f"task {update.run_id} is already {update.status.value}")
         try:
+            # None is the reason.
             await self.gateway.cancel(update.run_id, None)
         except (e.InvalidTransitionError, e.CancelVetoedError) as error:
             raise A2AError("TASK_NOT_CANCELABLE", str(error)) from None
@@ -350,6 +357,7 @@ class _A2AMethods:
         updates = [await engine.get(run.id) for run in page.items]
         with_artifacts = bool(params.get("includeArtifacts"))
         tasks = [await task_of(self.gateway, update, with_artifacts=with_artifacts) for update in updates]
+        # The store has filtered by run status, which is coarser than the task state; see `_statuses_for`.
         if task_state:
             tasks = [task for task in tasks if task["status"]["state"] == task_state]
         # A2A lists the most recently changed task first. The store orders by start, so this holds only within a page.

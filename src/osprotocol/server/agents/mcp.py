@@ -13,6 +13,10 @@ responses. An older client is asked by a request from the server while its call 
 
 `mcp_mount.py` serves this over HTTP, and ``osp mcp`` over standard input and output. `tools.py` defines the tools.
 A `Gateway` (see `gateway.py`) reads and changes runs with the permissions of the person for whom the client acts.
+
+A `Request` is a run's request to people, as opposed to an MCP or HTTP request. An *elicitation* is the form or link
+that presents it, and a *response* is what the client sends back. Both are keyed by `elicitation_key`. The *back
+channel* sends an elicitation to an older client over HTTP, as an event in the response to its open call.
 """
 
 from __future__ import annotations
@@ -166,6 +170,7 @@ def content(data: dict[str, Any], text: str | None = None, *, is_error: bool = F
     return {
         "resultType": "complete",
         "content": [{"type": "text", "text": redact_text(encode(data) if text is None else text)}],
+        # With ``fully=False``, fields with names like ``password`` stay as they are.
         "structuredContent": redact(data, fully=False),
         "isError": is_error,
     }
@@ -333,6 +338,7 @@ class _McpHandlers:
         await find(gateway.engine, params.task_id)
         # These errors mean that the run has ended, is about to end, or has vetoed the cancel and continues.
         with suppress(InvalidTransitionError, CancelVetoedError):
+            # None is the reason.
             await gateway.cancel(params.task_id, None)
         return {}
 
@@ -368,6 +374,7 @@ async def _elicitation_for(gateway: Gateway, capabilities: Declared, request: Re
     """
     if request.kind not in ("approval", "input") or not await gateway.can_answer(request):
         return None
+    # The request's page in the console; None if there is no such page.
     page = gateway.page_url(request)
     form = form_of(request, page) if capabilities.form and gateway.accepts_answer(request) else None
     return form or (link_to(request, page) if capabilities.url and page is not None else None)
@@ -391,6 +398,7 @@ async def take_answers(gateway: Gateway, capabilities: Declared, run_id: str, re
         return opened_ids
     for request in await open_requests(gateway.engine, await gateway.engine.get(run_id)):
         response = responses.get(elicitation_key(request))
+        # Build the elicitation again, to learn whether the person may answer, and whether it was a form or a link.
         elicitation = await _elicitation_for(gateway, capabilities, request)
         if not isinstance(response, dict) or elicitation is None:
             continue
@@ -405,6 +413,7 @@ async def take_answers(gateway: Gateway, capabilities: Declared, run_id: str, re
         with suppress(RequestClosedError, StaleRequestError):
             if request.kind == "approval" and response.get("action") != "cancel":
                 reason = str(entered.get("reason") or "") or None
+                # `seen` is the request's version, so the vote is rejected if the request changes meanwhile.
                 await gateway.vote(request, _is_approved(request, is_accepted, entered), reason, request.seen)
             elif request.kind == "input" and is_accepted:
                 await gateway.respond(request, value_of(request, entered))

@@ -9,8 +9,9 @@ applies to which field. There are two levels:
   secrets* are masked too. A declared secret is a field that its type marks as secret, such as a `SecretStr`.
 
 A stored value's type metadata says where its declared secrets are. For values that were stored without that, the types
-of the code loaded in this process are used as well. Most functions return the same object if nothing was masked, and
-callers rely on that.
+of the code loaded in this process are used as well. To *redact* a value is to replace only the secrets in it with
+`MASK`; a value whose secrets cannot be located is masked entirely. `redact` and `redact_model` return the same object
+if nothing was masked, and `redact_request` relies on that.
 """
 
 from __future__ import annotations
@@ -71,6 +72,7 @@ def _redact_field(value: Any, fully: bool) -> Any:
 
 def _mask_by_type_metadata(model: Wire, value: Any) -> Any:
     """Mask the declared secrets in a value of `model`, using the type metadata that the model was read with."""
+    # Combine the metadata of all the model's values into one schema. None means that there is no schema to start from.
     return mask_declared_secrets(value, merge_secrets_schemas(None, *model._type_metadata))
 
 
@@ -105,6 +107,7 @@ def _redact_typed_values(event: Event, data: dict[str, Any], workflow: str | Non
         case "run.started", {"input": value}:
             # This event is named after the workflow.
             return data | {"input": redact(value, fully=True, schema=_schemas_of(event.name).input)}
+        # This event begins a new chapter.
         case "run.continued", {"input": value}:
             return data | {"input": _redact_or_mask(value, workflow, _schemas_of(workflow).input)}
         case "run.completed", {"result": value} if value is not None:
@@ -188,7 +191,9 @@ def redact_request(request: Request, *, fully: bool) -> Request:
         return request
     redacted = redact_model(request, fully=True, skipped=frozenset(("schema_", *_SCHEMA_FIELDS)))
     values = {
-        name: redact(getattr(request, name), fully=True, schema=request._redaction_schema) for name in _SCHEMA_FIELDS
+        # `_redaction_schema` says where the request's declared secrets are.
+        name: redact(getattr(request, name), fully=True, schema=request._redaction_schema)
+        for name in _SCHEMA_FIELDS
     }
     if request.kind == "attention" and isinstance(values["payload"], dict) and "result" in values["payload"]:
         # This result was produced by earlier code, so its type is unknown.
@@ -283,6 +288,7 @@ def redact_any(value: Any, *, fully: bool) -> Any:
             return redact_request(value, fully=fully)
         case ScheduleInfo():
             return redact_schedule(value, fully=fully)
+        # A `StepRecord` describes any operation. That of a request has the request's event data as its result.
         case StepRecord(kind="request", result=dict() as data) if fully:
             return redact_model(value.model_copy(update={"result": _mask_request_values(data)}), fully=True)
         case StepRecord(kind="step" | "child") if fully and value.result is not None:
