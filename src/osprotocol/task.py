@@ -1,7 +1,9 @@
 """`@task`: one function as a workflow of one step.
 
 A `Task` is a `Workflow` whose function is generated, and only calls ``ctx.step`` with the user's function. The engine
-therefore stores, schedules and retries a task like any other workflow.
+therefore stores, schedules and retries a task like any other workflow. So a task has two functions: `function` is the
+generated one, and `_step.function` is the user's. `Workflow` in `workflow.py` describes the private attributes, and
+calls `_check`, `_make_parameters` and `_make_output`.
 """
 
 from __future__ import annotations
@@ -61,22 +63,25 @@ class Task(Workflow[P, R], Generic[P, R, C]):
     """`osprotocol.blocking`. Its package imports this module, and sets this attribute."""
 
     def __init__(self, function: Callable[..., Any], step_options: dict[str, Any], **settings: Any) -> None:
-        # If `@task` is above `@step`, use the function inside, and start from the options of that step.
-        marked: StepDefinition | None = getattr(function, "__osp_step__", None)
-        if marked is not None and marked.marked is function:
-            function = marked.function
+        # If `@task` is directly above `@step`, use the function inside. `marked` is the wrapper that `@step` returned,
+        # so it differs if another decorator is in between. In both cases, start from the options of that step.
+        inner_step: StepDefinition | None = getattr(function, "__osp_step__", None)
+        if inner_step is not None and inner_step.marked is function:
+            function = inner_step.function
         name = settings.pop("name", None) or getattr(function, "__name__", None)
         if name is None:
             raise WorkflowDefinitionError(f"{function!r:.60}", "it has no name; write task(name=...)(function)")
-        options = StepOptions(name) if marked is None else marked.options
+        options = StepOptions(name) if inner_step is None else inner_step.options
+        # False only for ``keep=0``, with which a run is deleted when it ends.
         is_kept = parse_duration_ms(settings.get("keep"), f"{name}.keep") != 0
-        step = mark_step(function, replace(options, **step_options), is_kept)
+        step_wrapper = mark_step(function, replace(options, **step_options), is_kept)
 
+        # Take the name and signature of the user's function, but not its attributes, such as `__osp_step__`.
         @functools.wraps(function, updated=())
         async def run_step(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:
-            return await ctx.step(step, *args, **kwargs)
+            return await ctx.step(step_wrapper, *args, **kwargs)
 
-        self._step: StepDefinition = step.__osp_step__
+        self._step: StepDefinition = step_wrapper.__osp_step__
         self._is_task = True
         self._pool = "processes" if self._step.options.process else None if self._step.is_async else "threads"
         super().__init__(run_step, name=name, **settings)
@@ -84,6 +89,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
     def _check(self, function: Callable[..., Any]) -> None:
         """Reject a function that expects a `Context`, ``self`` or ``cls``, and set `_annotations`."""
         self._annotations = Annotations(function)
+        # Only the first parameter is checked, if there is one.
         for first in parameters_of(function)[:1]:
             if self._annotations.resolvable(first.name).get(first.name) is Context:
                 raise WorkflowDefinitionError(self.name, "a task gets no Context; use @workflow, or current_step()")
@@ -97,6 +103,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         return CallParameters(self.name, inputs, types, is_decorated=hasattr(self._step.function, "__wrapped__"))
 
     def _make_output(self) -> Codec[Any]:
+        """Return the codec of the run's result: that of the step if the task has ``codec=``, or else the usual one."""
         return super()._make_output() if self._step.options.codec is None else self._step.result
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> C:  # type: ignore[override]
@@ -106,7 +113,9 @@ class Task(Workflow[P, R], Generic[P, R, C]):
             WorkflowDefinitionError: a workflow called it; every replay would call it again.
         """
         __tracebackhide__ = True
-        # With a context as the first argument, this is `Workflow.__call__`: it executes the function as a step.
+        # There are four cases. With a context as the first argument, this executes the function as a step of that
+        # context. Otherwise it raises in a workflow's own code, is an ordinary call outside of runs, and is a
+        # `DirectCall` in a step.
         is_workflow_call = bool(args) and isinstance(args[0], Context)
         if not is_workflow_call and isinstance(caller := running.get(), OwnCode):
             advice = f"write 'await ctx.run({self.function.__name__}, ...)', or use ctx.start"
@@ -116,6 +125,8 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         function: Callable[..., Any] = self.function if is_workflow_call else self._step.function
         if is_workflow_call or running.get() is None:
             return cast(C, function(*args, **kwargs))
+        # Mark the call, because it shares the calling step and has no checkpoint of its own. `awaiting` keeps the mark
+        # while a coroutine executes.
         call = DirectCall(self._step.options.name, args, kwargs)
         with call:
             result = function(*args, **kwargs)
@@ -261,6 +272,7 @@ def task(function: Any = None, /, **settings: Any) -> Any:
         WorkflowDefinitionError: the function cannot be a task.
         DuplicateWorkflowError: another task or workflow in this process has the same name.
     """
+    # Validate the arguments, and split them into those of the step and those of the workflow.
     step_options, settings = task_settings(settings)
 
     def decorate(inner: Any) -> Any:

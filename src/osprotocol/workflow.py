@@ -1,9 +1,8 @@
 """The decorators `@workflow` and `@step`, the class `Workflow`, and the registry of this process's workflows.
 
-Decorating executes nothing. `@step` attaches a `StepDefinition` to a wrapper of the function, and `Context.step` finds
-that definition with `step_definition`. `@workflow` registers a `Workflow` under its name, by which a worker finds the
-code of a stored run. The runtime sets `running`, so that a wrapper can tell a call from a workflow's own code, which
-the journal would miss, from an ordinary call.
+`@step` attaches a `StepDefinition` to a wrapper of the function, where `Context.step` finds it with `step_definition`.
+`@workflow` registers a `Workflow` under its name, by which a worker finds the code of a stored run. A *direct call*
+bypasses ``ctx``, so the journal misses it. The runtime sets `running`, by which a wrapper knows who is calling it.
 """
 
 from __future__ import annotations
@@ -198,16 +197,18 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
     """
     check_step(function, options)
     if options.transaction is not None:
-        others = {"process": options.process, "at_most_once": options.at_most_once}
-        transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
+        conflicting_options = {"process": options.process, "at_most_once": options.at_most_once}
+        transactions.declare(
+            options.name, options.transaction, is_async=is_async(function), other_options=conflicting_options
+        )
     if options.limit is not None:
         options = replace(options, limit=named_step_limit(options.limit, options.name, _workflows.values()))
     register_application_package(function)
-    marked = cast(Any, _plain(function, options))
-    marked.__osp_step__ = replace(define_step(function, options, is_task_kept), marked=marked)
-    add_step(marked.__osp_step__)
-    marked.with_options = functools.partial(_with_options, function, options)
-    return StepMethod(marked) if is_in_class(function) else marked
+    wrapper = cast(Any, _plain(function, options))
+    wrapper.__osp_step__ = replace(define_step(function, options, is_task_kept), marked=wrapper)
+    add_step(wrapper.__osp_step__)
+    wrapper.with_options = functools.partial(_with_options, function, options)
+    return StepMethod(wrapper) if is_in_class(function) else wrapper
 
 
 def _with_options(function: Callable[..., Any], options: StepOptions, /, **changes: Any) -> Any:
@@ -219,10 +220,9 @@ def _with_options(function: Callable[..., Any], options: StepOptions, /, **chang
 
 
 def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., Any]:
-    """Wrap a step function for direct calls, which raise in a workflow's own code.
+    """Wrap a step function for direct calls. `Context.step` bypasses the wrapper.
 
-    `Context.step` bypasses the wrapper. In another step, the call executes without its options, so the wrapper lets
-    that step warn of it.
+    A direct call raises in a workflow's own code. In another step, it runs without its options, and that step may warn.
     """
 
     def check_caller(args: tuple[Any, ...], kwargs: dict[str, Any]) -> AbstractContextManager[None]:
@@ -263,6 +263,7 @@ def step_definition(function: Callable[..., Any]) -> StepDefinition:
     """
     definition: StepDefinition | None = getattr(function, "__osp_step__", None)
     if definition is not None:
+        # `marked` is the wrapper that `@step` returned, and `definition.function` is the function inside it.
         if definition.marked is function:
             return definition
         if isinstance(function, MethodType) and definition.marked == function.__func__:
@@ -302,7 +303,7 @@ class Workflow(Generic[P, R]):
     make_run: ClassVar[Callable[..., Run[Any]]]
     """Creates a `Run`. Set by the module of `Run`, which imports this one."""
     _has_old_forms: ClassVar[bool] = True
-    """Whether it may be started in the forms of the first release."""
+    """Old releases only: whether a start also accepts the argument forms of the first release (`_compat`)."""
     _first_argument: ClassVar[int] = 1
     """How many parameters of its function come before those of the input: the context, which a task lacks."""
     _is_task = False
@@ -327,6 +328,8 @@ class Workflow(Generic[P, R]):
         self.function = function
         self.name = check_name(name or str(getattr(function, "__name__", "workflow")), "workflow name")
         self.version = version
+        # `register` sets these from the source. `_source_version` covers both the version and the source, the mapping
+        # translates its spelling in old releases, and `_key_code` digests the code behind the limit's key function.
         self.code = self._source_version = version or ""
         self._source_version_by_former: dict[str | None, str] = {}
         self._key_code = ""
@@ -336,16 +339,18 @@ class Workflow(Generic[P, R]):
         self.strict = strict
         functools.update_wrapper(self, function)
         self._check(function)
-        first = self._first_argument
+        first_input_index = self._first_argument
         self._title = (
-            None if title is None else title_template("workflow.title", title, function, self._annotations, first)
+            None
+            if title is None
+            else title_template("workflow.title", title, function, self._annotations, first_input_index)
         )
         self.queue = queue_name(self.options.queue if queue is None else queue)
         self._keep_ms = parse_duration_ms(keep, f"{self.name}.keep")
         if type(keep_stream) is not bool:
             raise InvalidOptionError(f"{self.name}.keep_stream", "must be True or False")
         self._keeps_stream = keep_stream
-        self.schedule = validate_schedule(self.name, schedule, zone, parameters_of(function)[first:])
+        self.schedule = validate_schedule(self.name, schedule, zone, parameters_of(function)[first_input_index:])
 
     def _check(self, function: Callable[..., Any]) -> None:
         """Reject a function that cannot be a workflow, and set `_annotations`. `Task` overrides this."""
@@ -374,7 +379,7 @@ class Workflow(Generic[P, R]):
             parameter.name: resolve(parameter.name, f"parameter {parameter.name!r} of workflow {self.name!r}")
             for parameter in inputs
         }
-        self.output  # noqa: B018 - a result that cannot be stored is known before the first effect
+        self.output  # noqa: B018 - reject a result type that cannot be stored, before the first effect
         parameters = self._make_parameters(inputs, types)
         parameters.strict = self.strict
         return parameters
@@ -382,8 +387,8 @@ class Workflow(Generic[P, R]):
     def _make_parameters(self, inputs: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
         from osprotocol._definition.parameters import Parameters
 
-        defaults = {each.name: each.default for each in inputs if each.default is not each.empty}
-        return Parameters(self.name, types, defaults, sum(each.kind is each.POSITIONAL_ONLY for each in inputs))
+        defaults = {item.name: item.default for item in inputs if item.default is not item.empty}
+        return Parameters(self.name, types, defaults, sum(item.kind is item.POSITIONAL_ONLY for item in inputs))
 
     @functools.cached_property
     def output(self) -> Codec[Any]:
@@ -391,8 +396,8 @@ class Workflow(Generic[P, R]):
         return self._make_output()
 
     def _make_output(self) -> Codec[Any]:
-        what = f"result of workflow {self.name!r}"
-        return result_codec(self._annotations.resolve("return", what), what)
+        subject = f"result of workflow {self.name!r}"
+        return result_codec(self._annotations.resolve("return", subject), subject)
 
     @functools.cached_property
     def _input_code(self) -> str:
@@ -437,6 +442,7 @@ class Workflow(Generic[P, R]):
         Raises:
             InvalidValueError: the arguments do not fit the parameters of the workflow.
         """
+        # A single dict can only be options if the workflow has no parameter to take it.
         is_options = len(args) == 1 and isinstance(args[0], dict | RunOptions)
         if is_options and not self.parameters._names:
             options = merge_run_options("create_run", self.run_options, cast(Any, args[0]))
@@ -530,7 +536,7 @@ class Workflow(Generic[P, R]):
         keywords |= {"start_at": start_at, "limit": limit, "head_start": head_start, "budget": budget}
         keywords |= {"connection": connection, "by": by, "on_status_change": on_status_change}
         keywords |= {"on_complete": on_complete, "on_failed": on_failed, "expires": expires, "queue": queue}
-        self.parameters  # noqa: B018 - the copy shares them
+        self.parameters  # noqa: B018 - fill the cached property first, so that the copy shares it
         changed = copy(self)
         changed.run_options = run_options("with_options", options or None, keywords, self.run_options)
         if limit is not None:
@@ -542,11 +548,11 @@ class Workflow(Generic[P, R]):
         if limit.key_of is None:
             return limit.key
         args, kwargs = self.parameters.load(data.decode())
-        if type(key := limit.key_of(*args, **kwargs)) not in (str, int):
+        if type(limit_key := limit.key_of(*args, **kwargs)) not in (str, int):
             from osprotocol._values.identity.sets import with_sorted_sets  # loads pydantic, which is slow to import
 
-            key = with_sorted_sets(key)
-        return str(key)
+            limit_key = with_sorted_sets(limit_key)
+        return str(limit_key)
 
     def _keyed(self, options: RunOptions, data: bytes) -> RunOptions:
         """Return the options with the limit's key function replaced by its result for `data`, which can be stored."""
@@ -673,7 +679,8 @@ class _Decorator(Protocol):
 
 _workflows: dict[str, Workflow[..., Any]] = {}
 _with_functions: set[str] = set()
-"""The names under which a workflow with functions in its options was ever defined."""
+"""The names of the workflows that ever had functions in their options, so that `any_has_functions` checks only
+these."""
 
 
 def register(defined: Workflow[P, R]) -> Workflow[P, R]:
@@ -697,8 +704,8 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     return defined
 
 
-def _origin(defined: Workflow[..., Any]) -> str:
-    function = defined.function
+def _origin(definition: Workflow[..., Any]) -> str:
+    function = definition.function
     return f"{getattr(function, '__module__', '?')}.{getattr(function, '__qualname__', '?')}"
 
 

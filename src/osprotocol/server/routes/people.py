@@ -40,6 +40,7 @@ from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("people")
 
+# The permission OWN is to manage one's own account, and PEOPLE, which admins have, is to manage users.
 AnyUser = Annotated[Principal, allow(Permission.OWN)]
 UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 Auditor = Annotated[Principal, allow(Permission.AUDIT)]
@@ -159,6 +160,7 @@ async def _describe_caller(state: ScopedState) -> Me:
         roles=tuple(role.value for role in Role if role in principal.roles),
         groups=() if user is None else user.groups,
         away=None if user is None else user.away,
+        # How the caller has authenticated, such as "token ID".
         via=principal.via,
         workflows=None if principal.workflows is None else tuple(sorted(principal.workflows)),
         # The optional fields that this server accepts, so that clients know whether they may send them.
@@ -264,6 +266,7 @@ async def change_user(
             password_hash=password_hash,
             disabled=body.disabled,
             by=principal.name,
+            # Reject a change that would leave no admin to undo it.
             keep_an_admin=True,
         )
         # Make live streams check their rights immediately.
@@ -286,9 +289,10 @@ async def _require_user(state: ScopedState, name: str) -> UserInfo:
 
 
 def _without_password(call: WriteRequest[B]) -> WriteRequest[B]:
-    """Return the call with a digest that excludes the password.
+    """Return the write request with a digest of its body that excludes the password.
 
-    `execute_once` stores the digest, and a fast hash of the password would make it easy to guess.
+    `execute_once` stores the digest to recognize a repeated request, and a fast hash would make the password easy to
+    guess.
     """
     return dataclasses.replace(call, digest=digest(call.body.model_dump_json(exclude={"password"}).encode()))
 
@@ -304,6 +308,7 @@ async def list_tokens(
     everybody: bool = False,
 ) -> Response:
     """List your tokens, oldest first. Admins can list the tokens of all users."""
+    # `identity` normalizes a name, so that case and surrounding spaces do not matter.
     if everybody or (user is not None and identity(user) != identity(principal.name)):
         principal.check(Permission.PEOPLE)
         tokens = await state.services.tokens.all(None if everybody else user)
@@ -316,6 +321,7 @@ async def own_tokens(state: ScopedState) -> list[TokenInfo]:
     """Return the caller's tokens. A caller that uses a token limited to certain workflows sees only that token."""
     principal = state.principal
     tokens = await state.services.tokens.all(principal.name)
+    # `session` is the browser session, which a caller with a token lacks.
     if principal.workflows is None or principal.session is not None:
         return tokens
     return [token for token in tokens if principal.via == f"token {token.id}"]
@@ -338,7 +344,7 @@ async def add_token(
     check_new_token(principal, body)
     # `execute` passes the secret out through this list, so that it is not in the response that `execute_once` stores.
     # The list stays empty for a repeated request.
-    secrets: list[str] = []
+    new_secrets: list[str] = []
 
     async def execute() -> Response:
         token, secret = await state.services.tokens.add(
@@ -349,18 +355,20 @@ async def add_token(
             expires_at=body.expires_at,
             by=principal.name,
         )
-        secrets.append(secret)
+        new_secrets.append(secret)
         return reply(NewToken(**dict(token)), 201)
 
     async def rebuild(_: str | None) -> Response:
         raise e.DuplicateRequestError(
-            call.key or "", "already created a token, but the response was lost; revoke that token"
+            # `call.key` is the Idempotency-Key. The secret is not stored, so the response cannot be rebuilt.
+            call.key or "",
+            "already created a token, but the response was lost; revoke that token",
         )
 
     response = await execute_once(state, call, execute, rebuild)
-    if secrets:
+    if new_secrets:
         new_token = NewToken.model_validate_json(bytes(response.body))
-        return reply(new_token.model_copy(update={"secret": secrets[0]}), 201)
+        return reply(new_token.model_copy(update={"secret": new_secrets[0]}), 201)
     return response
 
 
@@ -388,6 +396,7 @@ def check_new_token(principal: Principal, body: NewTokenBody) -> None:
                 "create a token that votes for another person",
                 "choose roles without approver, or ask that person to create it",
             )
+    # A limited caller may name only its own workflows. Naming none passes, and the token gets those of its user.
     if principal.workflows is not None and not set(body.workflows or principal.workflows) <= principal.workflows:
         raise e.NotPermittedError(principal.name, "create a token for workflows that they cannot use")
 
@@ -497,5 +506,6 @@ async def verify_audit(
         earlier_head = int(number), entry_hash
     # The log is a hash chain, and its head is the number and hash of the newest entry.
     newest_number, newest_hash = await state.services.audit_log.head()
+    # With an earlier head, this also detects that the end of the log was cut off. None means that the log is intact.
     first_broken = await state.services.audit_log.verify(earlier_head)
     return reply(AuditCheck(ok=first_broken is None, broken=first_broken, number=newest_number, hash=newest_hash))

@@ -1,13 +1,18 @@
 """The routes for requests: listing them, answering them, delegating them, and putting gates on runs.
 
-In this module, a `Request` is a run's question to people, not an HTTP request. Its kind is approval, input or
-attention. A client names the request either by its id, or by its run if only one suitable request is open there. An
-*interrupt* is an input request from LangGraph's ``interrupt()``, which may also be answered with approve (True) or
-reject (False). A *gate* is a request that an operator puts on a run from outside.
+In this module, a `Request` is a run's question to people, and `call` is the HTTP request with its parsed body. A client
+names a request by its id (`_act_on_request`), or by its run if only one suitable request is open there
+(`_act_on_open_request`). Both then apply one of three actions, which the console, Slack and the agent endpoints reuse:
 
-Writes go through `execute_once` in `http/responses.py`. It calls its first function at most once per Idempotency-Key,
-and its second to rebuild a response that was lost. The console, Slack and the agent endpoints reuse `vote`, `respond`
-or `hand_on`. A route's docstring is its description in the OpenAPI document.
+- `vote` approves or rejects an approval. It also answers an *interrupt*, an input request from LangGraph's
+  ``interrupt()``, with True or False.
+- `respond` gives a value to an input or attention request.
+- `hand_on` delegates a request to another user.
+
+A *gate* is a request that an operator puts on a run from outside. `principal` is the authenticated caller, and
+declaring that parameter checks the permission. Writes go through `execute_once` in `http/responses.py`, which calls
+`execute` at most once per Idempotency-Key, and `rebuild` to replace a response that was lost. A route's docstring is
+its description in the OpenAPI document.
 """
 
 from __future__ import annotations
@@ -75,6 +80,8 @@ router = api_router("requests")
 Reader = Annotated[Principal, allow(Permission.READ)]
 Answerer = Annotated[Principal, allow(Permission.ANSWER)]
 Responder = Annotated[Principal, allow(Permission.RESPOND)]
+# Of the permissions above, ANSWER covers approvals and inputs. RESPOND also admits operators, so `respond` checks the
+# permission for the request's kind. The types below parse the body of a write.
 ApproveCall = Annotated[WriteRequest[ApproveBody], json_body(ApproveBody, optional=True)]
 RejectCall = Annotated[WriteRequest[VoteBody], json_body(VoteBody, optional=True)]
 RespondCall = Annotated[WriteRequest[RespondBody], json_body(RespondBody)]
@@ -128,6 +135,7 @@ async def list_inbox(
 @router.get("/requests/{request_id}", responses=responses_of(Request, *REQUEST_LOOKUP_ERRORS))
 async def get_request(request_id: str, state: RequestState, principal: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
+    # `whole` loads a large value in place of its preview.
     request = await state.engine.whole(await state.engine.find_request(request_id))
     # `_gate_type_metadata` is the type metadata of an approval's payload or an input's answer. If there is any, it is
     # sent both as trailing whitespace and in the field "notes".
@@ -152,7 +160,7 @@ async def get_file(request_id: str, sha256: str, state: RequestState, principal:
 
 
 def _responder_for(state: ScopedState, request: Request) -> _responder.Responder:
-    """Return a `Responder` for the request's run, without reading the run again."""
+    """Return the `Responder` that sends votes and answers to the request's run, without reading the run again."""
     return _responder.Responder(state.engine, request.run_id)
 
 
@@ -172,6 +180,7 @@ async def vote(
     responder = _responder_for(state, request)
     engine_selects = not is_named and is_interrupt(request)
     request_id = None if engine_selects else request.id
+    # `seen` says which version of the request the voter saw, so that a vote on a changed request is rejected.
     return await responder.vote(approved, body.reason, request_id, person, body.seen, body.channel, edited_payload)
 
 
@@ -207,6 +216,7 @@ async def _act_on_open_request(
     Errors name the first of the `kinds`. `value` is the answer, which can select among several attention requests; see
     `_find_only_open_request`.
     """
+    # Expand an abbreviated id, and raise if the caller cannot see such a run.
     run_id = (await state.engine.get(run_id)).run_id
 
     async def execute() -> Response:
@@ -257,6 +267,7 @@ async def _find_only_open_request(state: ScopedState, run_id: str, kinds: tuple[
         RequestNotFoundError: none is open for any other reason.
     """
     requests = await _requests_of_run(state, run_id, kinds)
+    # For a vote, interrupts are candidates only if no approval is open.
     candidates = open_requests_for(requests, kinds)
     # The attention request that holds a restored run accepts only "retry". So that answer selects it, and any other
     # answer selects the other requests.
@@ -269,6 +280,7 @@ async def _find_only_open_request(state: ScopedState, run_id: str, kinds: tuple[
         return candidates[0]
     status = (await state.engine.get(run_id)).status
     if requests:
+        # If somebody was quicker, raise an error that says who.
         last = requests[-1]
         check_not_decided(run_id, status.is_final, last.id, last.status, [response.by for response in last.responses])
     if status.is_final:
@@ -395,6 +407,7 @@ async def reassign_requests(
             [
                 Reassignment(request_id=request.id, workflow=request.workflow, outcome="reassigned")
                 async for request in recipient_requests
+                # The id may be abbreviated. Without an id, every request matches.
                 if request.id.startswith(body.request_id or "")
                 if any(delegation.reassigned and delegation.to == body.to for delegation in request.delegations)
             ]
@@ -447,6 +460,7 @@ def _gate_payload(payload: Any) -> str | None:
     contents: dict[str, bytes] = {}
     without_contents = None if data is None else ValueWithMetadata(extract_contents(data, contents), metadata)
     text = approval_text(without_contents, "payload", "editable")
+    # `text` is None if there is no payload.
     return text and with_files(text, contents)
 
 
@@ -474,6 +488,7 @@ def _approval_gate_command(body: GateBody) -> c.OpenRequest:
         config=config,
         payload=payload,
         on_reject=body.on_reject,
+        # With a schema, approvers may edit the payload, and their edit must fit the schema.
         editable=None if body.schema_ is None else Editable(body.schema_, payload),
     )
 
@@ -481,6 +496,7 @@ def _approval_gate_command(body: GateBody) -> c.OpenRequest:
 def _input_gate_command(body: GateBody) -> c.OpenRequest:
     if body.config is not None or body.payload is not None:
         raise e.InvalidOptionError("kind", "an input takes a schema and timeoutMs, not a config or payload")
+    # The schema must be storable as JSON, and then also be a valid JSON Schema.
     problem = find_problem(body.schema_)
     problems = (problem,) if problem is not None else problems_of_schema(body.schema_ or {})
     if problems:
@@ -493,6 +509,7 @@ def _input_gate_command(body: GateBody) -> c.OpenRequest:
         position=None,
         prompt=body.prompt,
         payload=None,
+        # The digest covers what a person is shown, which for an input is the prompt and the schema.
         digest=shown_digest(body.prompt, encode(without_type_mark(schema))),
         schema=encode(schema),
         timeout_ms=body.timeout_ms,

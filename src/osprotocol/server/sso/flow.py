@@ -2,7 +2,7 @@
 
 The server stores nothing. The state is in a short-lived cookie, so only the browser that began a sign-in can complete
 it. `console/pages/sso.py` calls `FlowCookies.begin` and `FlowCookies.store` when it redirects to the provider, and
-`FlowCookies.find` and `FlowCookies.end` when the browser returns.
+`FlowCookies.find` and `FlowCookies.end` when the browser returns. That file and the cookie's name call a flow a *visit*.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from starlette.responses import Response
 from osprotocol._foundation.ids import Ids
 
 _MAX_AGE_S = 600
-"""How long a person may take to sign in at the provider."""
+"""How long a person may take to sign in at the provider. Only the browser enforces this, by dropping the cookie."""
 _MAX_COOKIE_CHARACTERS = 3_500
 """The maximum length of the cookie's value. Browsers limit a cookie to about 4 KB."""
 
@@ -77,7 +77,9 @@ class FlowCookies:
         self._cookie_options: dict[str, Any] = {"path": "/", "secure": secure, "httponly": True, "samesite": "lax"}
 
     def begin(self, next_path: str, dropped_scopes: int = 0) -> SignInFlow:
-        """Return a new `SignInFlow` with a random secret. A `next_path` too long for the cookie becomes ``/``."""
+        """Return a new `SignInFlow` with a random secret. A very long `next_path` is replaced by ``/``."""
+        # Half the limit leaves room for the secret, and for base64, which adds a third. This counts characters and not
+        # bytes, so a long non-ASCII path can still exceed the limit.
         return SignInFlow(
             Ids().secret(), next_path if len(next_path) < _MAX_COOKIE_CHARACTERS // 2 else "/", dropped_scopes
         )
@@ -96,6 +98,7 @@ class FlowCookies:
         encoded_path, _, dropped_scopes = rest.partition(".")
         try:
             path = urlsafe_b64decode(encoded_path + "=" * (-len(encoded_path) % 4)).decode()
+            # The browser could send a negative count, which `provider.py` would use as the end of a slice.
             return SignInFlow(secret, path, abs(int(dropped_scopes or 0))) if secret else None
         except ValueError:
             return None

@@ -6,7 +6,8 @@
 secrets that link the two requests.
 
 *Metadata* is the provider's discovery document, which lists its endpoints. *Claims* are the fields that describe the
-person, in the ID token or from the provider's *userinfo* endpoint.
+person, in the ID token or from the provider's *userinfo* endpoint. A *gap* (`MissingClaims`) says why the address or
+groups may be missing, so that they count as unknown rather than empty. The *issuer* is the provider's own URL.
 """
 
 from __future__ import annotations
@@ -81,6 +82,8 @@ class Provider:
         self._clock = clock
         self._metadata: dict[str, Any] = {}
         self._keys: KeySet | None = None
+        """The provider's public keys, which verify ID tokens; None until they are needed after each fetch of the
+        metadata."""
         self._fetched_at = 0.0
 
     async def authorization_url(self, flow: SignInFlow) -> str:
@@ -134,6 +137,7 @@ class Provider:
             subject=claims["sub"],
             address=claims["email"] if is_verified else None,
             unverified_address="" if is_verified else str(claims.get("email") or ""),
+            # The setting `groups` is the name of the claim that lists the groups.
             groups=_group_names(claims.get(self._settings.groups)),
             gap=gap,
         )
@@ -288,6 +292,7 @@ def _scopes(metadata: Mapping[str, Any], flow: SignInFlow) -> list[str]:
     candidates = [
         scope for scope in ("email", *_OPTIONAL_SCOPES) if not isinstance(supported, list) or scope in supported
     ]
+    # With `dropped_scopes` at 1, this is "groups"; at 2, "groups" and "profile".
     dropped = [scope for scope in reversed(candidates) if scope in _OPTIONAL_SCOPES][: flow.dropped_scopes]
     return ["openid", *(scope for scope in candidates if scope not in dropped)]
 
@@ -302,6 +307,7 @@ def _merge_userinfo(claims: dict[str, Any], userinfo: dict[str, Any]) -> dict[st
     is_same_email = (
         isinstance(token_email, str)
         and isinstance(userinfo_email, str)
+        # `identity` normalizes case and Unicode forms.
         and identity(token_email) == identity(userinfo_email)
     )
     if "email" in claims and (not is_same_email or any(name in claims for name in _VERIFIED_CLAIMS)):

@@ -4,8 +4,9 @@ Without the hub, each stream would read and encode the same events. A route call
 of new events into the `Subscription`, and the response (`stream.py`) sends them and finally calls `Hub.unsubscribe`. An
 idle hub publishes an event immediately; under load, it publishes at most every `StreamIntervals.batch_s`.
 
-The hub does not filter by permissions when it publishes. Each stream does that for its *principal* (the authenticated
-caller), with `Hub.visible_events` and `Hub.scope_of`. A *cursor* is an event's position among the events of all runs.
+The hub does not filter by permissions when it publishes. If a stream's *principal* (the authenticated caller) may see
+only certain workflows, the stream drops whole events with `Hub.visible_events`, and hides other runs within the rest
+with `Hub.scope_of`. A *cursor* is an event's position among the events of all runs, and the *head* is the newest.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ class Hub:
     Args:
         engine: the source of the events.
         settings: the limits on open streams.
-        pace: the intervals.
+        pace: the value of `intervals`; None for the defaults.
 
     Attributes:
         sent: the number of events and log lines sent to streams so far.
@@ -117,7 +118,8 @@ class Hub:
         # Add the subscription before the await below, so that concurrent calls count it against the limits.
         self._subscriptions.add(subscription)
         try:
-            # Only a reader that has yet to start needs the head.
+            # If the reader is already running, nothing is awaited here, so it is still running below and the 0 is
+            # unused.
             head = await self.newest_cursor() if self._reader_task is None else 0
         except BaseException:
             self.unsubscribe(subscription)
@@ -192,17 +194,17 @@ class Hub:
 
     def _flush(self) -> None:
         """Publish the pending events. Subscriptions to the same run share a batch, as do those to all runs."""
-        entries = self._pending
+        events = self._pending
         self._pending = []
         self._flush_handle = None
         self._flushed_at = monotonic_s()
-        entries_by_run = {subscription.run_id: list[EncodedEvent]() for subscription in self._subscriptions}
-        for entry in entries:
-            if entry.run_id in entries_by_run:
-                entries_by_run[entry.run_id].append(entry)
-        # The key None stands for subscriptions to all runs, which get every entry.
-        entries_by_run[None] = entries
-        batch_by_run = {run_id: EventBatch(selected) for run_id, selected in entries_by_run.items() if selected}
+        events_by_run = {subscription.run_id: list[EncodedEvent]() for subscription in self._subscriptions}
+        for event in events:
+            if event.run_id in events_by_run:
+                events_by_run[event.run_id].append(event)
+        # The key None stands for subscriptions to all runs, which get every event.
+        events_by_run[None] = events
+        batch_by_run = {run_id: EventBatch(selected) for run_id, selected in events_by_run.items() if selected}
         for subscription in self._subscriptions:
             if subscription.run_id in batch_by_run:
                 subscription.put(batch_by_run[subscription.run_id])
@@ -213,6 +215,7 @@ class Hub:
 
     async def visible_events(self, principal: Principal, events: Iterable[E]) -> list[E]:
         """Return the events that a principal may see. Events about deleted runs are omitted."""
+        # An event about a deleted run has an empty `run_id`.
         with_run = [event for event in events if event.run_id]
         # None means that the principal may see all workflows.
         if principal.workflows is None:
