@@ -5,8 +5,11 @@ Each such client gets a *guest*: an engine on the test's database and clock, but
 with the application's options, so that steps can use what the application has opened on that loop. A client that was
 connected before the test began is *adopted*: it gets a guest until the test ends.
 
+The fixture's own engine has a loop in a background thread. A guest's loop is in the test's thread in an async test, and
+in a third thread under `TestClient`. `post` schedules a call on another thread's loop.
+
 To *settle* is to wait until the runs rest, which means that each has ended or waits for a timer or a person.
-`blocking.py` creates `Applications`, and `_resting.py` has the clock that does the waiting.
+`blocking.py` creates `Applications`, and `RestingClock` in `_resting.py` does the waiting.
 """
 
 from __future__ import annotations
@@ -69,6 +72,7 @@ class Applications:
         """Whether `_adopted` is opening a client again, which `takes` must then accept."""
         self._is_closed = False
         self._opening_by_loop: dict[asyncio.AbstractEventLoop, asyncio.Task[Engine]] = {}
+        """The task of `_open_for_loop` for each loop, so that concurrent starts on a loop share one client."""
         self._keepalive_tasks: list[asyncio.Task[None]] = []
         """The tasks that keep the clients of `_open_for_loop` open. Cancelling a task closes its client."""
         clock.fixture_engine.engine.callbacks.find_options = self._find_options
@@ -77,11 +81,14 @@ class Applications:
     def hosting(self) -> Iterator[None]:
         """Redirect new clients and adopt the connected ones for a ``with`` block. Call this in the test's thread."""
         with ExitStack() as stack:
+            # `connect.py` offers each new client to the last entry of this list.
             _test_hosts.append(self)
             stack.callback(_test_hosts.remove, self)
+            # Replace this function of the module `current`, and put the original back at the end.
             stack.callback(setattr, current, "engine_for_start", current.engine_for_start)
             current.engine_for_start = self._engine_for_start
             for connection in current.all_connected():
+                # That is a client on the default database and in real time, whose loop can be reached.
                 if can_adopt(connection):
                     stack.enter_context(self._adopted(connection))
             yield
@@ -115,16 +122,18 @@ class Applications:
         is_application = settings["purpose"] == "service" and not _is_in_run()
         # In an async test, this loop is in the test's thread, so each blocking call of the fixture stops the loop. The
         # guest must park its waiting runs at once, so that the fixture's worker can continue them.
-        may_block = is_application and threading.get_ident() == self._test_thread
+        may_be_blocked = is_application and threading.get_ident() == self._test_thread
         guest_client = connect_hooked(
             self._client.path,
             clock=GuestClock(clock),
+            # Each guest has its own seed, so that ids are repeatable but differ between engines.
             ids=Ids(next(self._id_seeds)),
-            linger_ms=0 if may_block else FOR_GOOD_MS,
+            linger_ms=0 if may_be_blocked else FOR_GOOD_MS,
             durability="off",
             **settings,
         )
         engine: Any = await guest_client._open_engine()
+        # `guest_client` only serves to open the engine. The target identifies the database of a client.
         client._target = guest_client._target
         # This must precede `_settle_calls`, whose wrappers go around the ones that are added here.
         clock.pending_starts.attach_engine(engine)
@@ -132,12 +141,14 @@ class Applications:
         # test uses Django (`clock.turns` is set). Only the fixture's worker can lend Django's connections to steps.
         takes_over = is_application and settings["worker"] and not settings["selected"] and clock.turns is None
         guest = EngineMonitor(engine, self._client.people, engine.worker.queues if takes_over else frozenset())
+        # This skips virtual time while the application awaits a run (`_guest_time.py`).
         waits = GuestWaits(engine, clock, self._test_thread)
         engine.callbacks.find_options = self._find_options
         engine.close = partial(self._close_guest, guest, waits, engine.close)
         if is_application:
-            self._settle_calls(engine, may_block=may_block)
+            self._settle_calls(engine, may_block=may_be_blocked)
         clock.guests.append(guest)
+        # Make the fixture's worker leave the new guest's queues to it.
         post(clock.fixture_engine.loop, clock.share_work)
         return engine  # type: ignore[no-any-return]
 
@@ -178,7 +189,8 @@ class Applications:
     def _settle_calls(self, engine: Any, *, may_block: bool) -> None:
         """Wrap an engine's methods so that they settle before they act, and with `may_block` also after a write.
 
-        A loop that may be blocked must finish its steps before the test's next call of the fixture stops it.
+        `may_block` says that the engine's loop is in the test's thread. It must then finish its steps before the test's
+        next call of the fixture stops it.
 
         Each wrapper calls the method that the engine had before, so the last one added runs first. A start passes
         through `_call`, then `_start_and_settle`, then the wrappers that `PendingStarts.attach_engine` has added.
@@ -244,12 +256,15 @@ class Applications:
         awaited. Such a caller gets a client that is connected on its own loop, or else a new one.
         """
         engine, loop = current.current_engine(), asyncio.get_running_loop()
-        owner = next((monitor for monitor in self._monitors() if monitor.engine is engine), None)
-        if owner is None or owner.loop is loop:
+        monitor_of_engine = next((monitor for monitor in self._monitors() if monitor.engine is engine), None)
+        # The engine is not one of this test's, or the caller can await it.
+        if monitor_of_engine is None or monitor_of_engine.loop is loop:
             return engine
         if on_this_loop := [connection for connection in current.all_connected() if connection.loop is loop]:
             return on_this_loop[-1].engine
-        is_other_application = owner is not self._clock.fixture_engine and owner.loop.is_running()
+        is_other_application = (
+            monitor_of_engine is not self._clock.fixture_engine and monitor_of_engine.loop.is_running()
+        )
         if is_other_application or _is_in_run():
             return engine  # the start fails, as it would outside a test
         if loop not in self._opening_by_loop:
@@ -266,6 +281,7 @@ class Applications:
                 await client.close()
 
         client = connect_hooked(self._client.path, worker=False)
+        # "Unlisted" means that the client does not become the default for calls that name no client.
         await client._open_unlisted()
         self._keepalive_tasks.append(start_task(keep()))
         return engine_of(client)

@@ -37,7 +37,7 @@ _BLOCKING_MODULES = ("starlette.testclient", "osprotocol._blocking.call")
 
 
 class GuestClock:
-    """The fixture's clock, with timers that call back on the guest's loop."""
+    """The `Clock` of a guest: the fixture's time, in microseconds, with timers that call back on the guest's loop."""
 
     takes_real_dates = True
     """Tells `_foundation/frozen_time.py` to convert dates that come from ``datetime.now()`` to virtual time."""
@@ -68,6 +68,8 @@ class _GuestTimer:
         self._stopwatch = debugger.Stopwatch()
         """Measures real time, without the time spent stopped in a debugger."""
         self._is_over = False
+        """Whether the timer has fired or is cancelled. A call of `_fire` may already be on its way from the other
+        loop."""
         post(clock.fixture_engine.loop, self._arm)
 
     def cancel(self) -> None:
@@ -97,6 +99,7 @@ class _GuestTimer:
         remaining_s = self._duration_s - self._stopwatch.read()
         if self._clock.follows_real_time and remaining_s <= 0:
             self._clock.fire_timers_until(self._when)
+        # Once all guests have closed, nobody waits for this timer.
         elif self._clock.guests:
             self._real_timer = self._clock.fixture_engine.loop.call_later(
                 max(remaining_s, _POLL_S), self._advance_clock_if_due
@@ -135,6 +138,7 @@ class GuestWaits:
         try:
             async with aclosing(follow(run_id, *args)) as items:
                 async for item in items:
+                    # A stream of batches yields an empty one if nothing is new, and then the reader is still waiting.
                     is_empty_poll = item == []
                     if not is_empty_poll:
                         wait.cancel()
@@ -158,15 +162,16 @@ class GuestWaits:
         self._test_frame_by_wait[ended] = self._blocked_test_frame()
         ended.add_done_callback(self._test_frame_by_wait.pop)
         if self.task is None or self.task.done():
+            # The empty context keeps the task from inheriting the context variables of the request.
             self.task = start_task(self._skip_time(), context=Context())
 
     async def _skip_time(self) -> None:
         """Skip from timer to timer while the test is blocked on a wait, and return when no wait is left."""
         awaited: list[asyncio.Future[None]] = []
         while self._test_frame_by_wait:
-            before, awaited = awaited, self._awaited_by_test()
+            previously_awaited, awaited = awaited, self._awaited_by_test()
             # Skip only for a wait that two checks in a row have found, so that a route has time to respond first.
-            if not awaited or set(before).isdisjoint(awaited):
+            if not awaited or set(previously_awaited).isdisjoint(awaited):
                 await asyncio.sleep(_RESPONSE_S)
             else:
                 await self._skip(awaited)
@@ -174,13 +179,14 @@ class GuestWaits:
 
     async def _skip(self, awaited: list[asyncio.Future[None]]) -> None:
         """Jump to the next timer, on the fixture's loop, unless one of the waits has ended by then."""
-        skipping = self._clock.skip(lambda: not any(ended.done() for ended in awaited))
+        skipping = self._clock.skip(lambda: not any(wait.done() for wait in awaited))
         await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(skipping, self._clock.fixture_engine.loop))
 
     def _awaited_by_test(self) -> list[asyncio.Future[None]]:
         """Return the waits that block the test; an empty list if time must not skip.
 
-        Time does not skip while a debugger is stopped, or while a task of this loop waits with an asyncio timeout.
+        Time does not skip while a debugger is stopped. Nor does it while a task of this loop waits with an asyncio
+        timeout, because that task will continue in real time by itself.
         """
         tasks = asyncio.all_tasks()
         if debugger.is_stopped() or any(waits_with_timer(task.get_coro()) for task in tasks):
@@ -189,8 +195,12 @@ class GuestWaits:
         if threading.get_ident() == self._test_thread:
             return [] if any(map(_may_answer, tasks)) else list(self._test_frame_by_wait)
         # A test in another thread is blocked only by the waits that began during its current call.
-        call = self._blocked_test_frame()
-        return [ended for ended, began_in in self._test_frame_by_wait.items() if call is not None and began_in is call]
+        test_frame = self._blocked_test_frame()
+        return [
+            wait
+            for wait, began_in in self._test_frame_by_wait.items()
+            if test_frame is not None and began_in is test_frame
+        ]
 
     def _blocked_test_frame(self) -> FrameType | None:
         """Return the frame in which the test's thread waits for a response or a blocking call; None if it does not.

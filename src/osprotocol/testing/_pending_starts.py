@@ -1,11 +1,16 @@
 """Holds the starts that pass ``connection=`` in a test until the application's transaction commits.
 
 The PostgreSQL engine writes such a run in the caller's transaction. A test's runs are in a SQLite file, which that
-transaction cannot write, so the start waits in memory instead. The engine applies idempotency keys and ``when_full`` in
-the same way to both, through three methods of its store, which the SQLite store forwards to `_StoreDelegate`.
+transaction cannot write, so the start is *held* in memory instead:
 
-A held start is stored after its commit, either before the next call of an engine or by the background task `watch`. A
-start whose transaction is rolled back is never stored. `_caller_transactions.py` reports how each transaction ends.
+1. The engine calls its store as it would on PostgreSQL. The SQLite store forwards to `_StoreDelegate`, which holds the
+   start with `PendingStarts.add`.
+2. `_caller_transactions.py` reports how the application's transaction ends. After a rollback, the run is never stored.
+3. After a commit, `PendingStarts.store_committed` *stores* the run in the test's database, and connects its handles.
+   The next call of an engine triggers that, or else the background task `watch`.
+
+A start is *dropped* if its transaction cannot be queried, or if its id turns out to belong to a run with another input.
+A `CallerTransaction` is the application's, and a `Transaction` is one of the test's database.
 """
 
 from __future__ import annotations
@@ -104,6 +109,7 @@ class PendingStarts:
         self._followers_by_id: dict[str, list[Callable[[], None]]] = {}
         self._error_by_id: dict[str, OSProtocolError] = {}
         self._wake_watcher: Callable[[], None] = lambda: None
+        """Wakes `watch` from any thread. It does nothing until `watch` has begun."""
 
     def attach_engine(self, engine: Any) -> None:
         """Make an engine accept ``connection=``, and wrap its methods to store the committed starts first.
@@ -187,6 +193,7 @@ class PendingStarts:
                 return decide(None, other.start, self._clock.now()).state, False
         start = start._replace(key=next(self._placeholder_keys))
         self._hold(_PendingStart(start, transaction))
+        # None says that the run has no earlier state.
         return decide(None, start, self._clock.now()).state, True
 
     def add_blocking(self, connection: object, start: Start, store: Callable[[Transaction], None]) -> str:
@@ -195,6 +202,7 @@ class PendingStarts:
         `_blocking/starts.py` calls this. `store` is the function that stores the run after the commit.
         """
         if start.idempotency_key is not None:
+            # The id follows from the idempotency key, so `_store_runs` recognizes a repeated start by its id.
             start = start._replace(id=derived_id(start.workflow, start.idempotency_key))
         transaction = self._transactions.find_blocking(connection)
         self._hold(_PendingStart(start._replace(key=next(self._placeholder_keys)), transaction, store))
@@ -232,6 +240,7 @@ class PendingStarts:
     @property
     def is_idle(self) -> bool:
         """Whether `watch` has nothing to store. While False, the clock neither jumps nor counts runs as resting."""
+        # Starts that may not be stored without a delay do not count as work.
         if not self._pending or not self.may_store(0.0):
             return True
         return not self._committed()
@@ -290,6 +299,7 @@ class PendingStarts:
                 self._connect_handles(start.id)
 
     def _connect_handles(self, run_id: str) -> None:
+        """Make the handles that wait for a run subscribe to it, each on its own loop (`_subscribe_handle`)."""
         for follow in self._followers_by_id.pop(run_id, ()):
             follow()
 
@@ -299,8 +309,8 @@ def _method_of(engine: Any, name: str) -> Callable[..., Awaitable[Any]]:
 
     The class's method is looked up at each call, so a later patch of the class takes effect.
     """
-    earlier: Callable[..., Awaitable[Any]] | None = vars(engine).get(name)
-    return earlier or (lambda *args, **kwargs: getattr(type(engine), name)(engine, *args, **kwargs))
+    earlier_wrapper: Callable[..., Awaitable[Any]] | None = vars(engine).get(name)
+    return earlier_wrapper or (lambda *args, **kwargs: getattr(type(engine), name)(engine, *args, **kwargs))
 
 
 class _StoreDelegate:
@@ -318,6 +328,7 @@ class _StoreDelegate:
 
     async def add_starters_within(self, connection: object, key: int, names: tuple[str, ...]) -> None:
         for pending in self._starts.in_progress(lambda held: held.key == key):
+            # The starters are the people who started the run. They are part of the text of its policy.
             policy = pending.start.policy
             pending.start = pending.start._replace(
                 policy=with_starters(policy, (*parse_policy(policy).starters, *names))
@@ -339,26 +350,29 @@ class _StoreDelegate:
         window_start = now - quota.per_ms * US_PER_MS
         [(recent_starts,)] = rows(_RECENT_STARTS, (start.line, f"{start.line}{SIDE_QUEUE_SUFFIX}", window_start))
         queued_count = sum(run.is_queued for run in active)
+        # `runs` limits the unfinished runs, and `starts` the starts per period. None is no limit.
         is_full = quota.runs is not None and len(active) >= quota.runs
         is_rate_exhausted = quota.starts is not None and queued_count + recent_starts >= quota.starts
         if not (is_full or is_rate_exhausted):
             return None
+        # Several workflows can share a limit, but a start can only join a run of its own workflow.
         return next(((run.key, run.id) for run in active if run.workflow == start.workflow), None)
 
 
 def _store_runs(committed: list[_PendingStart], transaction: Transaction) -> list[_PendingStart]:
     """Store the runs that do not exist yet. Return the starts whose id belongs to a run with another input."""
     conflicts = []
-    digest_by_id: dict[str, str] = {}
+    # The digest of the input of each run that exists, or that an earlier start in this list has created.
+    input_digest_by_id: dict[str, str] = {}
     for pending in committed:
         start = pending.start
         if (existing := transaction.find(start.id)) is not None:
-            digest_by_id[start.id] = existing.input_digest
-        if start.id in digest_by_id:
-            if digest_by_id[start.id] != start.input_digest:
+            input_digest_by_id[start.id] = existing.input_digest
+        if start.id in input_digest_by_id:
+            if input_digest_by_id[start.id] != start.input_digest:
                 conflicts.append(pending)
             continue
-        digest_by_id[start.id] = start.input_digest
+        input_digest_by_id[start.id] = start.input_digest
         if pending.store is None:
             # None says that the run has no state yet, and the key 0 lets the store assign a real key.
             transaction.apply(None, start._replace(key=0))

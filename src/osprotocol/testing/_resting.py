@@ -1,12 +1,16 @@
 """The clock of the blocking test client, which can wait until the runs of all the test's engines are at rest.
 
 Runs *rest* when no engine has anything to commit and no step is executing, so that only a timer or a person can move
-them. `VirtualClock.settle` does not wait for running steps, but `RestingClock.settle` does, so a test never races with
-a step.
+them. `VirtualClock.settle` does not wait for running steps, but the three waits of `RestingClock` do:
+
+- `settle_earlier_work` comes before a call of the test, and tolerates a slow step that the application began.
+- `settle` comes after a call of the test, and fails the test on a timeout.
+- `settle_briefly` is for calls of the application, and soon gives up.
 
 A test has the fixture's own engine, and one *guest* engine for each client that the application under test opens on its
-own event loop (`_applications.py`). The clock polls each through an `EngineMonitor`. Guests execute the runs of
-their queues whenever their loops can run, and the fixture's worker executes the rest. `blocking.py` creates the clock.
+own event loop (`_applications.py`). The clock polls each through an `EngineMonitor`. While a guest's loop can run, the
+fixture's worker *cedes* that guest's queues, which means that it claims no runs from them. `blocking.py` creates the
+clock.
 """
 
 from __future__ import annotations
@@ -72,6 +76,7 @@ class EngineMonitor:
         self._workflow_count = len(known_workflows())
         """How many workflows were defined at the last poll. A change makes the worker publish its workflows again."""
         self._reply: asyncio.Future[ActivitySnapshot] | None = None
+        """The reply to the latest poll; None before the first."""
 
     async def poll(self) -> ActivitySnapshot:
         """Make the engine read the other engines' commits, and return its activity. Call this on the fixture's loop."""
@@ -85,9 +90,10 @@ class EngineMonitor:
 
     def _catch_up(self, reply: Future[ActivitySnapshot]) -> None:
         """On the engine's loop, read the other engines' commits and schedule the reply to a poll."""
+        # This only schedules the reply, so it follows the `catch_up` below.
         self.loop.call_soon(self._report, reply, _QUIET_ROUNDS)
-        before, self._workflow_count = self._workflow_count, len(known_workflows())
-        self.engine.catch_up(has_new_workflows=before != self._workflow_count)
+        previous_count, self._workflow_count = self._workflow_count, len(known_workflows())
+        self.engine.catch_up(has_new_workflows=previous_count != self._workflow_count)
 
     def _report(self, reply: Future[ActivitySnapshot], rounds: int) -> None:
         """Reply to a poll after `rounds` more iterations of the loop, in which the engine can react to the commits."""
@@ -117,7 +123,10 @@ class FixtureEngineMonitor(EngineMonitor):
         claimer.claim_for_new_run = lambda *args: None if self._ceded else claim_for_new_run(*args)
 
     def hold(self) -> None:
-        """Execute nothing until `release`, so that a test can first mock the steps of the runs in its database."""
+        """Execute nothing until `release`, so that a test can first mock the steps of the runs in its database.
+
+        This is unrelated to `VirtualClock.hold`, which keeps the time from jumping.
+        """
         self._is_held = True
         self.engine.worker.accepts_runs = False
 
@@ -127,6 +136,7 @@ class FixtureEngineMonitor(EngineMonitor):
             worker = self.engine.worker
             self._is_held = False
             worker.accepts_runs = True
+            # Repeat what a worker does after it has registered, which includes claiming the runs that are ready.
             worker.claimer.on_joined()
             worker.on_joined()
 
@@ -148,6 +158,7 @@ class FixtureEngineMonitor(EngineMonitor):
         """Claim a run, unless its queue is ceded. In that case the worker skips the run until its next event."""
         if self._ceded:
             run = transaction.state(key)
+            # A run has its own queue only if its start named one.
             if (run.queue or find_workflow(run.workflow).queue) in self._ceded:
                 self.engine.worker.skipped_event_by_run[key] = run.event
                 return
@@ -238,8 +249,9 @@ class RestingClock(VirtualClock):
         """
         stopwatch = debugger.Stopwatch()
 
-        def gives_up(polls: int) -> bool:
-            has_waited_for_steps = polls > _BRIEF_POLLS
+        def gives_up(step_only_polls: int) -> bool:
+            has_waited_for_steps = step_only_polls > _BRIEF_POLLS
+            # Few such polls mean that the engines are still committing, which is worth a longer wait than a slow step.
             return stopwatch.read() > (_BRIEF_S if has_waited_for_steps else _BUSY_ENGINE_S)
 
         return await self._wait_for_rest(gives_up)
@@ -256,7 +268,9 @@ class RestingClock(VirtualClock):
         if self._has_slow_step:
             return await self.settle_briefly()
         stopwatch = debugger.Stopwatch()
-        is_resting = await self._wait_for_rest(lambda polls: stopwatch.read() > _APPLICATION_STEP_S and polls > 0)
+        is_resting = await self._wait_for_rest(
+            lambda step_only_polls: stopwatch.read() > _APPLICATION_STEP_S and step_only_polls > 0
+        )
         self._has_slow_step = not is_resting
         return is_resting
 
@@ -265,7 +279,7 @@ class RestingClock(VirtualClock):
 
         `gives_up` receives the number of polls so far in which running steps were the only activity.
         """
-        polls, previous_activities = 0, None
+        step_only_polls, previous_activities = 0, None
         with self.hold():
             while True:
                 activities = await self._poll()
@@ -278,18 +292,20 @@ class RestingClock(VirtualClock):
                 previous_activities = activities
                 if not is_quiet:
                     if all(activity.is_idle for activity in activities) and not debugger.is_stopped():
-                        polls += 1
+                        step_only_polls += 1
                     await asyncio.sleep(_POLL_S)
-                if gives_up(polls):
+                if gives_up(step_only_polls):
                     return False
 
     async def _poll(self) -> list[ActivitySnapshot]:
         """Let all engines take up the work that is available, and return the activity of each."""
         self.share_work()
+        # If the database began with copied runs, the worker is on hold until this first poll.
         self.fixture_engine.release()
         await self.pending_starts.store_committed(self.fixture_engine.engine)
         if self.guests:
-            return [await member.poll() for member in (*self.share_work(), self.fixture_engine)]
+            return [await monitor.poll() for monitor in (*self.share_work(), self.fixture_engine)]
+        # The only engine is on this loop, so the base class can watch it directly.
         await super().settle()
         return [ActivitySnapshot(self._is_idle, self._is_quiet, self._moves)]
 
@@ -306,4 +322,5 @@ class RestingClock(VirtualClock):
 
     async def _jump(self) -> None:
         """Make the automatic jump also wait for the guests, which `VirtualClock` does not watch."""
+        # A `hold` may begin while `skip` waits for the guests.
         await self.skip(lambda: not self._holds)

@@ -90,6 +90,7 @@ class CreationTimes:
         """
         if run["id"] in self.at_by_run:
             return True
+        # A tick is one firing of a schedule. None means that no schedule started the run.
         tick = tick_of(run["id"], run["labels"])
         asked_at = self.at_by_keyed_run.get(run["id"]) if tick is None else self.at_by_schedule.get(tick.schedule)
         return asked_at is not None and asked_at <= run["created_at"]
@@ -105,11 +106,13 @@ def read_rows(database: Any, created: CreationTimes, changed_since: int) -> Rows
     """
     snapshot = _snapshot_of_file(database) if isinstance(database, Path) else _snapshot_of_schema(database)
     with snapshot as select:
+        # This is the second half of an SQL condition, which follows the name of a column.
         is_recent = f">= {created.first_at - _CLOCK_SLACK_US}"
         runs = _changed_families(select("runs", f"created_at {is_recent}"), created, changed_since)
         run_keys = [run["key"] for run in runs]
         rows = {"runs": runs} | {table: select(table, _sql_in("run", run_keys)) for table in _TABLES_OF_A_RUN}
         run_ids = {run["id"] for run in runs}
+        # The table "taken" records which run has received which message.
         taken_message_keys = {row["message"] for row in rows["taken"]}
         messages = select("messages", f"at {is_recent} OR {_sql_in('key', taken_message_keys)}")
         # Keep the messages that these runs have taken or that are addressed to them. A topic is the JSON of [name,
@@ -119,6 +122,7 @@ def read_rows(database: Any, created: CreationTimes, changed_since: int) -> Rows
         ]
         # The holder of a large value is the key of a run, or the negated key of a message.
         holders = [*run_keys, *(-row["key"] for row in rows["messages"])]
+        # "large_uses" says who holds which large value, and "large_values" has the content, by digest.
         rows["large_uses"] = select("large_uses", _sql_in("holder", holders))
         rows["large_values"] = select("large_values", _sql_in("digest", {row["digest"] for row in rows["large_uses"]}))
         rows["schedules"] = select("schedules", _sql_in("name", created.at_by_schedule))
@@ -133,6 +137,7 @@ def read_rows(database: Any, created: CreationTimes, changed_since: int) -> Rows
 
 def _changed_families(runs: list[Row], created: CreationTimes, since: int) -> list[Row]:
     """Return the runs of each family in which at least one run has changed since the instant `since`."""
+    # A family is identified by its root, the id of the run that the fixture created.
     root_by_id = {run["id"]: run["id"] for run in runs if created.has_started(run)}
     # Each iteration adds the runs that come from a run that is already in a family.
     while relatives := {
@@ -164,6 +169,7 @@ def _forget_older_history(schedule: Row, set_at: int, run_ids: set[str]) -> None
         run_ids: the ids of the runs that are copied.
     """
     schedule.update(skipped=0, skipped_for=None, skipped_in_a_row=0, missed=0, error=None)
+    # In a schedule's row, "run" is the id of its last run, not a key.
     if schedule["run"] not in run_ids:
         schedule["run"] = None
     if schedule["paused_at"] is not None and schedule["paused_at"] < set_at:
@@ -204,8 +210,8 @@ def _make_select(execute: Callable[[str], Iterable[Any]], prefix: str) -> Select
 @contextmanager
 def _snapshot_of_file(path: Path) -> Iterator[Select]:
     """Yield a `Select` that reads a SQLite file in one transaction."""
-    with translate_errors(path), closing(open_reader(path)) as file, file:
-        yield _make_select(file.execute, "")
+    with translate_errors(path), closing(open_reader(path)) as connection, connection:
+        yield _make_select(connection.execute, "")
 
 
 @contextmanager
@@ -228,11 +234,13 @@ def _merge_step_queues(copies: list[Rows], limits: list[Row]) -> Rows:
     No slot is taken in the result, because the steps that held slots are not running in the test.
     """
     waits = _rows_from_newest_copy(copies, "step_waits", "run", owned_by=("runs", "key"))
+    # "deleted_starts" holds past starts that still count against a rate limit.
     starts = _rows_from_newest_copy(copies, "deleted_starts", "line", owned_by=("step_limits", "line"))
     due_limits = []
     for limit in limits:
         # A limit's row stores the front of its queue. Each copy was shifted in time separately, so another step may be
         # first, and the front is computed again.
+        # Each row of "step_waits" is a step in a limit's queue, which is ordered by these two columns.
         queue_positions = ((wait["turn"], wait["queued_at"]) for wait in waits if wait["line"] == limit["line"])
         turn, queued_at = min(queue_positions, default=(limit["turn"], limit["queued_at"]))
         # A `due_at` in the past makes the first timer admit the waiting steps.
@@ -252,8 +260,8 @@ def _rows_from_newest_copy(copies: list[Rows], table: str, column: str, owned_by
         owned_by: the owners' table and its identifying column, such as ``("runs", "key")``.
     """
     owner_table, owner_column = owned_by
-    last_by_owner = {owner[owner_column]: copy for copy in copies for owner in copy[owner_table]}
-    return [row for copy in copies for row in copy[table] if last_by_owner.get(row[column]) is copy]
+    newest_copy_by_owner = {owner[owner_column]: copy for copy in copies for owner in copy[owner_table]}
+    return [row for copy in copies for row in copy[table] if newest_copy_by_owner.get(row[column]) is copy]
 
 
 def _distinct_rows(copies: list[Rows], table: str) -> list[Row]:
@@ -275,14 +283,15 @@ def write_rows(path: Path, copies: list[Rows]) -> None:
     # A message names the newest event before it, which may belong to a run that is not copied.
     last_event = max((event["id"] for event in rows["journal"]), default=0)
     rows["messages"] = [row | {"event": min(row["event"], last_event)} for row in rows["messages"]]
-    with translate_errors(path), closing(open_connection(path, "off")) as file, file:
+    # "off" is the durability. Entering the connection itself makes the block one transaction.
+    with translate_errors(path), closing(open_connection(path, "off")) as connection, connection:
         # Assign the claimed runs to a stopped worker, so that the test's worker recovers them as after a crash.
         if any(run["owner"] is not None for run in rows["runs"]):
-            file.execute(_ADD_STOPPED_WORKER)
-            worker = file.last_insert_rowid()
-            rows["runs"] = [run if run["owner"] is None else run | {"owner": worker} for run in rows["runs"]]
+            connection.execute(_ADD_STOPPED_WORKER)
+            worker_key = connection.last_insert_rowid()
+            rows["runs"] = [run if run["owner"] is None else run | {"owner": worker_key} for run in rows["runs"]]
         for table, table_rows in rows.items():
             columns = _columns_by_table()[table]
             insert = f"INSERT INTO {table} ({', '.join(columns)}) VALUES (:{', :'.join(columns)})"  # noqa: S608
             for row in table_rows:
-                file.execute(insert, row)
+                connection.execute(insert, row)

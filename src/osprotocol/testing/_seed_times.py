@@ -40,15 +40,18 @@ def shift_times_to(now: int, rows: Rows) -> None:
     for run in rows["runs"]:
         _shift_in_run(run, by_us)
     for request in rows["requests"]:
+        # The time of an escalation is stored inside the request's rules.
         request["rules"] = _shift_in_json(request["rules"], [escalates_at(request["rules"])], by_us)
     for event in rows["journal"]:
         if instants := _instants_in(event):
             event["value"] = _shift_in_json(event["value"], instants, by_us)
         if event["type"] == STEP_QUEUED:
             event["value"] = _with_shifted_pause(event["value"], by_us)
+        # The checksum covers the fields that were just shifted, so it is computed again.
         event["checksum"] = checksum(event["run"], [event[name] for name in Event._fields])
     for row in rows["schedules"]:
         paused_at = None if row["paused_at"] is None else now
+        # `settled` computes the first tick after `now`, without counting missed ticks.
         row.update(Schedule(**row)._replace(since=now, created_at=now, paused_at=paused_at).settled(now)._asdict())
 
 
@@ -61,6 +64,7 @@ def _shift_columns(row: Row, by_us: int) -> None:
 def _shift_in_run(run: Row, by_us: int) -> None:
     """Shift the instants inside the JSON columns of a run's row."""
     if run["retrying"] is not None:
+        # The column is a JSON array about the run's last failed try (`_lifecycle/retries.py`).
         _epoch, since, failed_at, until, *_ = decode(run["retrying"])
         run["retrying"] = _shift_in_json(run["retrying"], [since, failed_at, until], by_us)
     if run["active_periods"] is not None:

@@ -84,7 +84,9 @@ class Seeds:
     def __init__(self) -> None:
         self._seeds: list[Seed] = []
         self._recording: list[Seed] = []
+        """The seeds whose fixtures are being set up. Those with creations then move to `_seeds`."""
         self._first_at_by_keyed_run: dict[tuple[object, str], int] = {}
+        """When each run with an idempotency key was first requested, by database and run id."""
 
     @contextmanager
     def recording(self, fixture: str, uses: Collection[str]) -> Iterator[Seed]:
@@ -92,10 +94,11 @@ class Seeds:
 
         `uses` holds the names of the fixtures that this fixture requests.
         """
-        used = [seed for seed in self._seeds if seed.fixture in uses]
-        includes = {inner for outer in used for inner in (outer, *outer.includes)}
+        used_seeds = [seed for seed in self._seeds if seed.fixture in uses]
+        includes = {included_seed for used_seed in used_seeds for included_seed in (used_seed, *used_seed.includes)}
         seed = Seed(fixture, includes, began_at=SystemClock().now())
-        seed.creations = list(dict.fromkeys(creation for outer in used for creation in outer.creations))
+        # Inherit the creations of those fixtures, without duplicates, because this fixture may change them.
+        seed.creations = list(dict.fromkeys(creation for used_seed in used_seeds for creation in used_seed.creations))
         self._recording.append(seed)
         # Every engine in this process calls this listener when it is asked to create a run or a schedule.
         previous_listener = creations.listener
@@ -119,13 +122,15 @@ class Seeds:
 
         If the seeds come from several databases, only those from the database of the newest seed are returned.
         """
-        used = [seed for seed in self._seeds if seed.fixture in fixtures and seed.rows is not None]
+        used_seeds = [seed for seed in self._seeds if seed.fixture in fixtures and seed.rows is not None]
         # A client that cannot switch to the test's database keeps its runs, so their seeds are left out.
         unadoptable_clients = [connection.client for connection in current.all_connected() if not can_adopt(connection)]
         copied_seeds = [
-            seed for seed in used if all(creation.client not in unadoptable_clients for creation in seed.creations)
+            seed
+            for seed in used_seeds
+            if all(creation.client not in unadoptable_clients for creation in seed.creations)
         ]
-        included = {inner for seed in copied_seeds for inner in seed.includes}
+        included = {included_seed for seed in copied_seeds for included_seed in seed.includes}
         # A seed has all the schedules of the seeds that it includes, except those that its fixture deleted. So the
         # schedules of an included seed are ignored.
         return [
@@ -147,6 +152,7 @@ class Seeds:
         connection = owners[0] if owners else current.connected()
         is_default = connection is None or getattr(connection.client, "_has_default_database", False)
         if is_default and isinstance(store.clock, SystemClock):
+            # A SQLite store has a path, and a PostgreSQL store has an address.
             database, at = store.path or store.address, store.clock.now()
             # A fixture that is set up again finds the run of its first set-up, so the first time must count.
             if kind == "run with key":
@@ -176,6 +182,7 @@ def _take_copy(seed: Seed) -> None:
     for creation in seed.creations:
         if creation.database == seed.database:
             times_by_kind[creation.kind].setdefault(creation.name, creation.at)
+    # `can_adopt` selects the clients on the default database and in real time whose loops can be reached.
     for connection in filter(can_adopt, current.all_connected()):
         call_on_loop(connection, partial(_let_runs_rest, connection.engine))
     try:
@@ -190,10 +197,12 @@ def _take_copy(seed: Seed) -> None:
 
 async def _let_runs_rest(engine: Any) -> None:
     """Wait for the running steps, and park the waiting runs, so that no test has to execute a step again."""
+    # A real engine has no scripted people.
     activity = _EngineActivity(engine, People())
     stopwatch = debugger.Stopwatch()
     quiet_polls = 0
     while quiet_polls < _QUIET_POLLS and stopwatch.read() < _STEP_S:
+        # Read what other engines have committed.
         engine.catch_up()
         if activity.is_quiet:
             for attempt in list(engine.worker.attempts.values()):

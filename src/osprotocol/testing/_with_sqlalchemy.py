@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
 
 def connection_of(session_or_connection: Any) -> tuple[Connection, Session | None]:
-    """Return the underlying connection, with a transaction begun, and the session if it is a test's; else None.
+    """Return the underlying connection, with a transaction begun, and the session whose commit counts as the commit.
 
-    SQLAlchemy recommends running a test inside an outer transaction that never commits, with a session in the mode
-    ``create_savepoint``. The commit of such a session only releases a savepoint, but must count as the commit.
+    The session is None unless it has the mode ``create_savepoint``, which SQLAlchemy recommends for a test inside an
+    outer transaction that never commits. The commit of such a session only releases a savepoint.
     """
     # SQLAlchemy begins a transaction at the first statement, as it would at a real start.
     session_or_connection.execute(select(1)).close()
@@ -61,6 +61,7 @@ class ObservedTransaction:
         self._later_savepoints: set[str] = set()
         """The names of the savepoints that were created after the start. A rollback to one of them keeps the start."""
         self._is_committing = False
+        """Whether the connection has begun to commit. `status` explains why that is not yet a success."""
         self._status: CommitStatus = "committed" if connection._is_autocommit_isolation() else "in progress"
         self._listen(connection, "after_execute", self._on_statement)
         self._listen(connection, "rollback_savepoint", self._on_rollback_to)
@@ -101,6 +102,7 @@ class ObservedTransaction:
         self._is_committing = True
 
     def _on_error(self, context: Any) -> None:
+        """Count an error during this connection's commit as an abort. The engine reports those of all connections."""
         if self._is_committing and context.connection is self._connection:
             self._end("aborted")
 

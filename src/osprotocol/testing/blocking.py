@@ -1,13 +1,15 @@
 """The blocking test client, which is the value of ``testing.blocking()`` and of the pytest fixture ``osp``.
 
 It wraps the async client of `testing.connect`, which runs on an event loop in a background thread. Runs move only
-during the client's calls, and each call returns when the runs *rest*: each has ended or waits for a timer or a person.
-So a test never races with a step.
+during the client's calls, and each call *settles*: it returns when the runs *rest*, which means that each has ended or
+waits for a timer or a person. So a test never races with a step.
 
 `_Fixture` is the entry point, and `_open_test_client` assembles the parts. A *route* (`_blocking/routes.py`) carries a
 blocking call to the loop. `_resting.py` waits for the runs, and `_applications.py` redirects the clients that the
-application under test opens. With Django, a `Lender` lends the test's database connections to steps, and `Turns` lets
-only one thread use them at a time.
+application under test opens.
+
+With Django, a `Lender` lends the test's database connections to steps, and `Turns` lets only the thread that has the
+*turn* use them. Steps get turns only inside `Turns.opened`. Without Django, `lender` and `turns` are None.
 """
 
 from __future__ import annotations
@@ -74,7 +76,7 @@ class _TestRoute(ConnectedRoute):
         return self
 
     def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
-        """Await `function(client)` on the loop, and return its result. `waits` says that it waits for runs to move."""
+        """Await `function(client)` on the loop, and return its result. `waits` is for calls that wait for a run."""
         turns, thread = self._clock.turns, threading.get_ident()
         has_turn = turns is not None and turns.thread == thread
 
@@ -87,6 +89,7 @@ class _TestRoute(ConnectedRoute):
         # waits for other runs, it must give up its turn, which their steps need.
         if has_turn or running.get() is not None or callback_starters.get():
             return super().call(without_turn if has_turn and waits else function)
+        # The usual case: the test calls, and the runs move until they rest.
         if waits or self._lender is None or self._lender.can_lend:
             return super().call(lambda client: self._call_and_settle(partial(function, client), waits, thread))
         # Steps cannot have Django's connections, for example inside `atomic()`. `catch_up` moves the runs afterwards.
@@ -104,6 +107,7 @@ class _TestRoute(ConnectedRoute):
         clock = self._clock
         with nullcontext() if clock.turns is None else clock.turns.opened(), clock.called_from(thread):
             self._is_behind = False
+            # People whom the test has added since its last call have yet to see the open requests.
             await self._client.people._show_open(self._client, clock)
             was_resting = await clock.settle_earlier_work()
             # Lift the permanent hold of `_open_test_client`, so that time jumps only while the test waits for a run.
@@ -115,6 +119,7 @@ class _TestRoute(ConnectedRoute):
                 if waits:
                     clock._holds += 1
                 task = asyncio.current_task()
+                # A cancelled call ends without waiting for the runs.
                 if task is not None and not task.cancelling():
                     # A slow step that was already running before this call must not make the call fail.
                     await (clock.settle() if was_resting else clock.settle_briefly())
@@ -192,6 +197,8 @@ class BlockingClock:
             with self._clock.hold():
                 await move()
 
+        # `waits` makes the runs move even inside Django's `atomic()`. It also allows jumps, which the hold above
+        # prevents.
         self._route.call(call, waits=True)
 
 
@@ -205,6 +212,7 @@ class BlockingVirtualClient(BlockingClient):
     """
 
     def __init__(self, route: Route, client: VirtualClient) -> None:
+        # `BlockingClient` sends its calls through the property `_route`, which returns this.
         self._way = route
         self.clock = BlockingClock(route, client.clock)
         self.people: People = client.people
@@ -297,6 +305,7 @@ def _open_test_client(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[
         clock.fixture_engine = FixtureEngineMonitor(engine_of(client), client.people)
         clock.pending_starts = client._pending_starts
         clock.pending_starts.may_store = partial(clock.may_start_runs, test_thread)
+        # The seeds are runs that wider-scoped fixtures have created. They stay still until the first call that settles.
         if seeds:
             clock.fixture_engine.hold()
             await insert_seeds(clock.fixture_engine.engine, list(seeds))
@@ -318,6 +327,7 @@ def _open_test_client(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[
             clock.turns.remove()
 
     with ExitStack() as stack:
+        # `BlockingCall` runs an async function on the loop, here without the caller's context variables.
         stack.callback(lambda: BlockingCall(loop, close_client, Context()).wait())
         route = BlockingCall(loop, open_client, Context()).wait()
         route_by_client[client] = _ApplicationRoute(route)
@@ -328,6 +338,7 @@ def _open_test_client(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[
         # loop, which could not wait for them.
         stack.callback(close_clients, client._target)
         if lender is not None:
+            # A test's transaction never commits, so the end of the application's `atomic()` block counts as the commit.
             stack.enter_context(lender.committing_blocks(route.catch_up))
         yield BlockingVirtualClient(route, client), applications
 

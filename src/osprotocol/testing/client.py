@@ -61,21 +61,23 @@ class _EngineActivity:
     def __init__(self, engine: Any, people: People, pending_starts: PendingStarts | None = None) -> None:
         self._engine = engine
         self._people = people
+        # A tuple of none or one, which `is_idle` unpacks.
         self._pending_starts = () if pending_starts is None else (pending_starts,)
 
     @property
     def is_idle(self) -> bool:
         """Whether no workflow code is running and nothing waits to be committed, read or answered. Steps may run."""
         engine = self._engine
-        parts = (engine.writer, engine.readers, engine.run_logs, self._people, *self._pending_starts)
+        components = (engine.writer, engine.readers, engine.run_logs, self._people, *self._pending_starts)
         attempts = engine.worker.attempts.values()
         live_attempts = (attempt for attempt in attempts if not attempt.claim.is_over)
         is_running = any(attempt.pending_work.is_code_running for attempt in live_attempts)
         if is_running or engine.worker.replay_checks_in_progress:
             return False
+        # `IdleChecks` is a set that is not empty while a check of hosted code is still scheduled.
         if any(attempt.local(IdleChecks) for attempt in attempts):
             return False
-        return not engine.worker.processes.is_starting and all(part.is_idle for part in parts)
+        return not engine.worker.processes.is_starting and all(component.is_idle for component in components)
 
     @property
     def is_quiet(self) -> bool:
@@ -156,6 +158,7 @@ class VirtualClient(Client):
         if self._detach is None:
             self._detach = self.clock.attach(_EngineActivity(self._engine, self.people, self._pending_starts))
             awaited = Awaited(self.people)
+            # `Execution` calls this hook when it waits for a run without a timeout.
             self._engine.notices.on_wait = awaited.add
             self._background_tasks = [
                 start_task(self.people.serve(self, self.clock)),
@@ -172,10 +175,10 @@ class VirtualClient(Client):
         if self._detach is not None:
             self._detach()
             self._detach = None
-        serving, self._background_tasks = self._background_tasks, []
-        for task in serving:
+        tasks, self._background_tasks = self._background_tasks, []
+        for task in tasks:
             task.cancel()
-        for task in serving:
+        for task in tasks:
             with contextlib.suppress(asyncio.CancelledError):
                 await task
 
@@ -211,10 +214,13 @@ async def drop(engine: Any) -> None:
     engine.timers.stop()
     engine.callbacks.fallback.stop()
     engine.worker.accepts_runs = False
+    # A commit that is already under way must notify nobody.
     engine._on_commit = engine.writer._on_commit = lambda group: None
     engine.writer._queue.clear()
     engine.writer._is_closed = True  # A dead process cannot record what its steps did last.
     engine.run_logs._buffered_rows.clear()
+    # The membership is the worker's registration in the database. Marking it as stopped ends its checks without
+    # releasing the runs.
     membership = engine._membership
     if membership is not None:
         membership._stopped = True

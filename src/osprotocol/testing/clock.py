@@ -4,6 +4,10 @@ The engine reads the time and sets its timers through this clock, so a test can 
 only when the engines have finished reacting to the present. Each test client therefore attaches a `Watched` object,
 which the clock polls in real time to learn whether anything is still happening. Instants are microseconds since 1970
 UTC. `_resting.py` has the subclass for the blocking test client.
+
+An engine is *idle* when it has nothing to commit or send, and *quiet* when no step is running either. `settle` needs
+only idle engines, while a jump needs quiet ones. A *round* is one iteration of the event loop, and a *poll* is a check
+after a short real sleep.
 """
 
 from __future__ import annotations
@@ -51,6 +55,8 @@ class Watched(Protocol):
 
 
 class _VirtualTimer:
+    """A timer of the virtual clock. Firing also sets `is_cancelled`, so that the callback runs at most once."""
+
     __slots__ = ("callback", "is_cancelled", "when")
 
     def __init__(self, when: int, callback: Callable[[], None]) -> None:
@@ -89,6 +95,7 @@ class VirtualClock:
         self._now = from_datetime(start)
         self._autojump = autojump
         self._timers: list[_HeapEntry] = []
+        """A heap with the earliest timer first. A cancelled timer stays in it until it reaches the top."""
         self._sequence_numbers = itertools.count()
         self._watched: list[Watched] = []
         self._engine_count = 0
@@ -227,6 +234,7 @@ class VirtualClock:
     def _fire_next(self) -> None:
         """Move the time to the earliest timer, and fire all timers of that instant. There must be a timer."""
         when = self._timers[0].when
+        # Time never moves back here.
         self._now = max(self._now, when)
         while self._has_timer_due_by(when):
             heapq.heappop(self._timers).timer.fire()
