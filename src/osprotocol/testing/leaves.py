@@ -34,7 +34,7 @@ _ADDRESS = re.compile(r" at 0x[0-9a-f]+")
 
 
 class _Summary(str):
-    """The text of a leaf that stands for a whole container or object."""
+    """The text of a leaf that stands for a whole container or object. `_outline_of` selects leaves by this class."""
 
     __slots__ = ()
 
@@ -57,6 +57,7 @@ def _add_leaves(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancesto
         leaves[f"{path} (message)"] = _ADDRESS.sub("", repr(str(value)))
     elif isinstance(value, str | bytes) and not is_ordered and len(lines := value.splitlines()) > 1:
         _add_leaves(leaves, path, lines, is_ordered, ancestor_ids)
+    # An atom is a value without parts, such as a number or a string.
     elif kind == "atom":
         # Python limits the number of digits when it converts an integer to decimal, but not to hexadecimal.
         leaves[path] = hex(value) if type(value) is int and value.bit_length() > 4_096 else repr(value)
@@ -80,8 +81,10 @@ def _add_container(
 ) -> None:
     """Add a summary of a sequence, set, mapping or record to `leaves`, and then the leaves of its parts."""
     type_name = type(value).__name__
+    # Each part is a pair of an index, key or field name and its value. A record is an object with named fields.
     parts = list(parts_of(value))
     leaves[path] = _Summary(f"a {type_name}" if kind == "record" else f"a {type_name} of {len(parts)}")
+    # The digest depends on the order of the items, so it cannot be used if order is to be ignored.
     if len(leaves) + len(parts) > _MAX_LEAVES and is_ordered:
         leaves[f"{path} (content)"] = f"the digest {arguments_digest((value,), {})}"
         return
@@ -102,7 +105,7 @@ def _sort_key(value: Any, ancestor_ids: tuple[int, ...]) -> list[tuple[str, str]
 
 
 def _outline_of(leaves: Leaves) -> Leaves:
-    """Return only the root leaf and the types and sizes of the containers, without the scalars in them."""
+    """Return only the root leaf and the types and sizes of the containers. `verification.py` checks `reset` with it."""
     return {path: text for path, text in leaves.items() if not path or isinstance(text, _Summary)}
 
 

@@ -3,7 +3,7 @@
 A *trial* is one execution of the verified run (`trials.py`), and `verification.py` calls `check_replays` for the first
 one. No step executes in a replay, so whatever differs or changes is due to workflow code. There is one replay for each
 `Ending`, which records that the code of a run, chapter or attempt returned or raised. Values are compared as `Leaves`,
-which are strings by path (`leaves.py`).
+which are strings by path (`leaves.py`). The *probe* is the user's function that returns a run's side effects.
 """
 
 from __future__ import annotations
@@ -39,12 +39,15 @@ class _EndingReplay(ReplayCheck, Placed):
 
     def __init__(self, trial: Trial, ending: Ending) -> None:
         state = ending.state
+        # `state.chapter` is the number of the chapter's first event, and `state.event` that of the last event before
+        # the ending.
         events = [event for event in trial.events[state.key] if event.number >= state.chapter]
         # Cut the journal where a later retry or chapter begins, because those events belong to another pass.
         boundary_types = {*SET_ASIDE_EVENTS, CONTINUED}
         boundary_indexes = (
             index for index, event in enumerate(events) if event.number > state.event and event.type in boundary_types
         )
+        # Without a boundary, the slice ends at None and so keeps all events.
         super().__init__(trial.engine.worker, ending.workflow, state, events[: next(boundary_indexes, None)])
         self.places = {}
         self.ended_with: Leaves | None = None
@@ -80,6 +83,7 @@ async def check_replays(trial: Trial, variables: Variables, probe: Callable[[], 
         problem = await _find_replay_difference(trial, ending)
         changed = next((variable for variable, content in contents.items() if variable.differs_from(content)), None)
         if changed is not None:
+            # Replay once more, to find the line that changes the variable from what it holds by now.
             content = changed.content()
             location = await _find_line_that_causes(trial, ending, partial(changed.differs_from, content))
             return f"{location}: workflow code changes {changed.name!r}. {_EFFECT_ADVICE}"
@@ -99,6 +103,7 @@ async def _check_without_variables(trial: Trial, variables: Variables) -> str | 
     shared_variables = variables.from_step_to_workflow()
     contents = {variable: variable.content() for variable in shared_variables}
     for ending in trial.notes.endings if shared_variables else ():
+        # `first` is the content from before any step changed the variable.
         restore({variable: variable.first for variable in shared_variables})
         problem = await _find_replay_difference(trial, ending)
         if problem is not None:
@@ -109,18 +114,20 @@ async def _check_without_variables(trial: Trial, variables: Variables) -> str | 
 
 async def _find_replay_difference(trial: Trial, ending: Ending) -> str | None:
     """Replay up to one ending, and return a message on how that differs from the first pass; None if it does not."""
-    replayed, name = _EndingReplay(trial, ending), ending.workflow.name
-    await replayed.finish()
-    if replayed.difference is not None:
-        return f"{replayed.place_at(replayed.difference.key)}: a replay of {name} differs. {replayed.difference.text}"
-    if replayed.ended_with is None:
-        return f"{replayed.place_at('')}: a replay of {name} asks for an operation that the first pass did not"
-    path = first_difference(ending.outcome, replayed.ended_with)
+    replay, name = _EndingReplay(trial, ending), ending.workflow.name
+    await replay.finish()
+    # The `key` of a difference is the position of the operation that does not match the journal.
+    if replay.difference is not None:
+        return f"{replay.place_at(replay.difference.key)}: a replay of {name} differs. {replay.difference.text}"
+    # The code stopped at the end of the journal. The empty position selects the line of its newest operation.
+    if replay.ended_with is None:
+        return f"{replay.place_at('')}: a replay of {name} asks for an operation that the first pass did not"
+    path = first_difference(ending.outcome, replay.ended_with)
     if path is None:
         return None
     # A condition that never holds yields the last line executed, which is where the code returned or raised.
     location = await _find_line_that_causes(trial, ending, lambda: False)
-    original_text, replayed_text = shown(ending.outcome, path), shown(replayed.ended_with, path)
+    original_text, replayed_text = shown(ending.outcome, path), shown(replay.ended_with, path)
     return f"{location}: the result{path} of {name} is {original_text}, but {replayed_text} in a replay"
 
 
@@ -135,6 +142,8 @@ async def _find_line_that_causes(trial: Trial, ending: Ending, has_happened: Cal
         nonlocal location, is_found
         if is_found or not is_written_by_user(frame.f_code) or not isinstance(running.get(), OwnCode):
             return None
+        # A "line" event comes before its line executes. So once the condition holds, `location` is the line that caused
+        # it.
         is_found = has_happened()
         if event == "line" and not is_found:
             location = f"{frame.f_code.co_filename}:{frame.f_lineno}"

@@ -6,7 +6,7 @@ message. If nothing is due, it moves the clock to `Script.next_at` or to the nex
 `Script.why_open` explains why the run is stuck.
 
 A run that waits for a message has an open request with a `topic`, which is the JSON of ``[name, key]``. Requests to
-people have no topic.
+people have no topic. That key is the *correlation key*, which says which of the waits for a name a message is for.
 """
 
 from __future__ import annotations
@@ -93,6 +93,8 @@ class Script:
             return f"the run needs attention: {request.prompt}"
         problem = f"the run waits for the {request.kind} {request.prompt!r}"
         if request.topic is not None:
+            # The prompt of a wait for a message is the message's name. For a call, that ends in `SUFFIX`, which is
+            # "()".
             advice = f"testing.Verifier(messages=[testing.Message({request.prompt.removesuffix(SUFFIX)!r}, ...)])"
             return f"{problem}, and nobody sends one that fits its key and type. Use {advice}."
         errors = [answer.error for person in self.persons for answer in person.given if answer.request.id == request.id]
@@ -116,10 +118,10 @@ class Script:
         for index, (at, message) in enumerate(self.unsent):
             topic = _topic_for(message, topics)
             if at <= now and topic is not None:
-                name, key = topic
+                name, correlation_key = topic
                 del self.unsent[index]
                 # The message has no id and no sender. Its name is replaced after validation, to add any suffix.
-                validated = message_of(message.name, message.value, key, None, None)
+                validated = message_of(message.name, message.value, correlation_key, None, None)
                 await engine_of(client).send(validated._replace(name=name))
                 return True
         if self._scheduled_answers and self._scheduled_answers[0].at <= now:
@@ -128,13 +130,18 @@ class Script:
         return False
 
     async def _show(self, client: Client, now: int, state: RequestState) -> None:
-        """Show a request to each person who may answer it and has not seen this revision. Schedule the answers."""
+        """Show a request to each person who may answer it and has not seen this revision, and schedule the answers.
+
+        `person.shown` lists the requests that a person has seen, and `person.given` the answers that the person has
+        sent.
+        """
         for person in self.persons:
             if any((seen.id, seen.revision) == (state.id, state.revision) for seen in person.shown):
                 continue
             _, request = await client.find_request(state.id)
             if await is_for(engine_of(client), request, person.name):
                 person.shown.append(request)
+                # None means that the person's script has no answer for this request.
                 scripted_answer = person._take_answer_for(request)
                 if scripted_answer is not None:
                     send = partial(_send_answer, person, scripted_answer, len(person.shown) - 1)
@@ -143,16 +150,16 @@ class Script:
 
 
 def _topic_for(message: Message, topics: list[Any]) -> tuple[str, str] | None:
-    """Return the name and key under which a message is sent, or None if it must stay unsent.
+    """Return the name and key under which a message is sent, or None if it must stay unsent for now.
 
-    A message without a key takes both from the first matching wait in `topics`. The name of a wait for a call ends in
-    `SUFFIX`.
+    A message with a key needs no open wait. A message without one takes both from the first wait in `topics` that has
+    its name, ignoring the `SUFFIX` that marks a wait for a call.
     """
     if message.key:
         return message.name, message.key
-    for name, key in topics:
+    for name, correlation_key in topics:
         if name.removesuffix(SUFFIX) == message.name:
-            return None if key is None else (name, key)
+            return None if correlation_key is None else (name, correlation_key)
     return None
 
 

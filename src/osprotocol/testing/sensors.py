@@ -99,15 +99,16 @@ def _install_audit_hook() -> None:
 def _on_call(frame: FrameType, event: str, function: Any) -> None:
     """Report a forbidden call of a C function. Python calls this profile function with the caller's frame."""
     if event == "c_call" and type(running.get()) is OwnCode:
-        owner, name = getattr(function, "__self__", None), function.__name__
-        if isinstance(owner, ModuleType):
+        # A C function is bound to its module, a class method to its class, and a method to its object.
+        bound_to, name = getattr(function, "__self__", None), function.__name__
+        if isinstance(bound_to, ModuleType):
             if function in _FORBIDDEN_FUNCTIONS:
                 _report(frame, *_FORBIDDEN_FUNCTIONS[function])
-        elif name in ("now", "utcnow", "today") and isinstance(owner, type) and issubclass(owner, date):
-            _report(frame, f"calls {owner.__name__}.{name}()", _TIME_ADVICE)
-        elif owner is _GENERATOR or _seeds_from_system(frame, owner, name):
+        elif name in ("now", "utcnow", "today") and isinstance(bound_to, type) and issubclass(bound_to, date):
+            _report(frame, f"calls {bound_to.__name__}.{name}()", _TIME_ADVICE)
+        elif bound_to is _GENERATOR or _seeds_from_system(frame, bound_to, name):
             _report(frame, f"calls random.{name}()", _RANDOM_ADVICE)
-        elif name in ("write", "writelines") and isinstance(owner, io.TextIOWrapper | io.BufferedWriter | io.FileIO):
+        elif name in ("write", "writelines") and isinstance(bound_to, io.TextIOWrapper | io.BufferedWriter | io.FileIO):
             _report(frame, "writes to a file", _EFFECT_ADVICE, is_effect=True)
 
 
@@ -144,20 +145,23 @@ def _report(frame: FrameType | None, action: str, advice: str, *, is_effect: boo
         return
     while frame is not None:
         file, module = frame.f_code.co_filename, str(frame.f_globals.get("__name__"))
-        owner = owner_of(file)
+        code_owner = owner_of(file)
         if _is_harmless(file, module):
             return
-        if owner == "ours":
+        # This is osprotocol's frame, which called the workflow. The search goes on until here even after a line is
+        # found, because an outer frame may still allow the action.
+        if code_owner == "ours":
             break
         if location is None and is_written_by_user(frame.f_code):
             location = f"{file}:{frame.f_lineno}"
-        elif location is None and owner == "library" and not is_effect:
+        elif location is None and code_owner == "library" and not is_effect:
             return
-        elif location is None and owner == "python" and not is_effect:
+        elif location is None and code_owner == "python" and not is_effect:
             # Name the standard function that the user called, such as `uuid.uuid4()`, instead of the C function below
             # it.
             action = f"calls {module}.{frame.f_code.co_name}()"
         frame = frame.f_back
+    # Without a line of the user's, the action was osprotocol's own or a library's.
     if location is not None:
         violations.append(_violation_text(location, action, advice))
 

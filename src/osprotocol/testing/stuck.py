@@ -51,26 +51,29 @@ class Awaited:
                 ended: execution for ended, execution in self._execution_by_wait.items() if not ended.done()
             }
             # Rebuild the times at each poll, so that requests which are no longer open are forgotten.
-            previous_since, self._first_seen_by_request = self._first_seen_by_request, {}
+            previously_seen, self._first_seen_by_request = self._first_seen_by_request, {}
             for ended, execution in list(self._execution_by_wait.items()):
                 with suppress(OSProtocolError):  # The run was deleted, which the waiter learns by itself.
-                    await self._check_wait(execution, ended, previous_since)
+                    await self._check_wait(execution, ended, previously_seen)
 
     async def _check_wait(
-        self, execution: Execution[Any], ended: asyncio.Future[None], previous_since: dict[tuple[str, int], float]
+        self, execution: Execution[Any], ended: asyncio.Future[None], previously_seen: dict[tuple[str, int], float]
     ) -> None:
         """Fail one wait if its run has an attention request that has been unanswered for too long.
 
-        `previous_since` is the value of `_first_seen_by_request` from the previous poll.
+        `previously_seen` is the value of `_first_seen_by_request` from the previous poll.
         """
         if execution.status != "awaiting":
             return
         engine, now = engine_of(execution), self._stopwatch.read()
         for request in await open_requests(engine, await engine.get(execution.id)):
+            # `_pending_request_ids` holds the requests that a scripted person is about to answer.
             if request.kind != "attention" or request.id in self._people._pending_request_ids:
                 continue
-            key = request.id, request.revision
-            waited_s = now - self._first_seen_by_request.setdefault(key, previous_since.get(key, now))
+            id_and_revision = request.id, request.revision
+            waited_s = now - self._first_seen_by_request.setdefault(
+                id_and_revision, previously_seen.get(id_and_revision, now)
+            )
             if waited_s < _TIMEOUT_S or ended.done():
                 continue
             if waited_s >= _TIMEOUT_WITH_BUSY_TASKS_S or not any(map(_may_answer, asyncio.all_tasks())):
@@ -99,5 +102,6 @@ def _may_answer(task: asyncio.Task[Any]) -> bool:
     # `_fut_waiter` is the future that blocks a task, and the future of `asyncio.gather` has `_children`.
     waiter = getattr(task, "_fut_waiter", None)
     is_for_tasks = isinstance(waiter, asyncio.Task) or hasattr(waiter, "_children")
+    # An object whose `__await__` delegates to a coroutine shows up as this type, which ends the chain above.
     is_for_run = type(awaited).__name__ == "coroutine_wrapper"  # `await execution.result`
     return not (is_for_tasks or is_for_run or frames[-1].f_code.co_name in _WAITING_FUNCTIONS)

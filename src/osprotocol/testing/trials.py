@@ -7,6 +7,9 @@ or message (`script.py`) or moves the clock. `watching.py` records the steps in 
 A *process* here is one engine, and a crash has two phases. First the process is *frozen*: its commits fail and nobody
 is notified, but the running steps finish, so that their effects happen without being recorded. Then `_restart` drops
 the engine and opens a new one on the same database.
+
+A `Spot` names an operation in a way that holds in every trial: the run's name and a position. A `Point` names an event
+at a spot, and so the commit at which to crash. A *cut* is a crash right after a step's checkpoint.
 """
 
 from __future__ import annotations
@@ -144,6 +147,7 @@ class Trial:
         self.patience_s = 1.0
         self._number = number
         self.path = path
+        # With 1,001 ms, both the seconds and the milliseconds differ between trials.
         self._clock = VirtualClock(START + timedelta(milliseconds=1_001 * number))
         self._ids = Ids(number)
         self._is_frozen = False
@@ -154,6 +158,7 @@ class Trial:
         self._options_by_run: dict[str, Any] = {}
         self._client: Client | None = None
         self._last_operation: Operation | None = None
+        # `saves` (`_checkpoints.py`) sees each checkpoint, and calls `on_cut` at the planned one.
         notes.saves.cut = plan.cut
         notes.saves.on_cut = self._crash_after_queued
 
@@ -161,6 +166,7 @@ class Trial:
         """Start the run, and drive it until it ends or nothing can move it any more."""
         self.script = Script(people, messages, self._clock.now())
         await self._open_process()
+        # Every trial starts the same `Run`, so each needs a copy for its own engine.
         execution = await run._copy_for(self.engine).start_alone()
         await self._drive(execution.id, run.workflow)
 
@@ -173,6 +179,7 @@ class Trial:
                 await self._restart()
             elif self.states[root_key].is_final:
                 break
+            # A replay did not match the journal.
             elif self.notes.mismatch is not None:
                 self.stuck = self.notes.mismatch
             elif self.commits > _MAX_COMMITS:
@@ -180,6 +187,7 @@ class Trial:
                 self.stuck = (
                     f"{location}: the run has not ended after {_MAX_COMMITS:,} commits. Verify a run that ends."
                 )
+            # Time moves only if there is nothing to send. If neither is possible, the run is stuck.
             elif not (await self._answer_or_send() or self._jump()):
                 self.stuck = self._why_stuck(defined_at(workflow.function))
         if self.stuck is not None:
@@ -231,6 +239,7 @@ class Trial:
                 ids=self._ids,
                 linger_ms=linger_ms,
             )
+            # This is the database for the operating-system processes of steps with ``process=True``.
             engine.worker.processes.target = Target(f"sqlite:{self.path}")
             engine.worker.make_attempt = self._make_attempt
             engine.writer._on_commit = self._after_commit
@@ -268,14 +277,15 @@ class Trial:
         self._last_operation = FunctionOperation(lambda _: None, freeze)
         self.engine.writer.put(self._last_operation)
 
-    def _before_commit(self, finish: Callable[[Transaction], None], transaction: Transaction) -> None:
-        """Call the store's original hook `finish`, then record this commit's crash points, or crash if it is planned.
+    def _before_commit(self, original_hook: Callable[[Transaction], None], transaction: Transaction) -> None:
+        """Call the store's original hook `original_hook`, then record this commit's crash points, or crash if it is planned.
 
         Raises:
             EngineClosedError: the process has crashed, so the transaction is not committed.
         """
-        finish(transaction)
+        original_hook(transaction)
         points = []
+        # A dirty run is one that this transaction changes, and its `events` are the new ones.
         for dirty_run in transaction.dirty_runs:
             for event in dirty_run.events:
                 point = Point(self._spot_of(dirty_run.state.id, event.position), event.type, event.name, number=0)
@@ -323,6 +333,7 @@ class Trial:
             self._spot_of(self.states[key].id, event.position)
             for key, events in self.events.items()
             for event in events
+            # `chapter` is the number of the event that began the current chapter. Positions repeat in each chapter.
             if event.type in ("step.completed", "step.failed") and event.number > self.states[key].chapter
         }
         current_run_names = set(self.notes.runs.values())
@@ -356,6 +367,7 @@ class Trial:
             return False
         if engine.worker.tasks.pending or engine.callbacks._runner_by_run:
             return False
+        # An attempt is busy if it has work, if a check of its hosted code is scheduled, or if it is still unwinding.
         return not any(
             attempt.pending_work.is_active or attempt.local(IdleChecks) or attempt.claim.is_over for attempt in attempts
         )
@@ -434,6 +446,7 @@ class Trial:
         answer: Any = "retry"
         # A later revision means that the first answer did not settle the request.
         if call is not None and call.returned is not None and request.revision == 1:
+            # The answer carries the step's result as JSON, so encode it as the step would have.
             value, definition = call.returned
             data, _ = definition.result.dump(value)
             answer = {"action": "skip", "value": decode(data)}

@@ -2,11 +2,12 @@
 
 `verify` simulates crashes inside one Python process, where global state would survive and hide bugs. A *variable* here
 is a name in one of the user's modules, closures or classes, or a mutable container or object that such a name leads to.
-`_VariableSearch` finds the variables by following the names in a function's bytecode (`bytecode.py`).
+So ``cache = {}`` makes two variables: the name, which ``cache = other`` changes, and the dict, which ``cache[key] = 1``
+changes. `_VariableSearch` finds the variables by following the names in a function's bytecode (`bytecode.py`).
 
 During the first trial, `watching.py` calls `Variables.add_workflow` and `Variables.watch_step`. Afterwards,
 `verification.py` and `replays.py` select the variables that carry state from a step to other code, and reset them with
-`restore`. Functions are identified by their code objects, and a *place* is a ``file:line``.
+`restore`. Functions are identified by their code objects, or by None if they have none. A *place* is a ``file:line``.
 """
 
 from __future__ import annotations
@@ -89,7 +90,7 @@ class Variables:
         _variable_by_key: every variable, by the `id` of its holder and its key in that holder, which is empty for a
             container or cell.
         _variables_by_function: for each function, the variables that it can reach, as an ordered set.
-        _visited_by_function: for each function, what its walks have already visited. The values keep those objects
+        _visited_by_function: for each function, what its searches have already visited. The values keep those objects
             alive, so that their ids are not reused.
         _workflows: the workflow functions. All other functions are steps, `reset` or `probe`.
         _outside: the variables that stand for an external system, and so survive a crash.
@@ -121,13 +122,13 @@ class Variables:
         """
         before = {variable: variable.content() for variable in self._find_variables(function)}
 
-        def ended(has_failed: bool) -> None:
+        def after_try(has_failed: bool) -> None:
             for variable, content in before.items():
                 if variable.differs_from(content):
                     variable.writers[code_of(function)] = name
                     variable.counts_tries |= has_failed
 
-        return ended
+        return after_try
 
     def from_step_to_workflow(self) -> list[Variable]:
         """Return the variables that a step has changed and that workflow code may read."""
@@ -231,6 +232,7 @@ class _VariableSearch:
         """Run the search from `function` until the queue is empty or the limit of variables is reached."""
         code = code_of(function)
         place = None
+        # The function may be a callable object, whose `__call__` is searched although no code names it.
         mentioned = frozenset(["__call__"])
         if code is not None:
             place = f"{code.co_filename}:{code.co_firstlineno}"
@@ -241,10 +243,11 @@ class _VariableSearch:
             value, access = self._pending.popleft()
             # An object is visited once as read and once as only changed. Modules and classes are visited every time,
             # because other code may mention other attributes.
-            key = id(value), access.place is None
-            needs_visit = key not in self._seen or issubclass(type(value), ModuleType | type)
+            visit_key = id(value), access.place is None
+            needs_visit = visit_key not in self._seen or issubclass(type(value), ModuleType | type)
+            # An atom, such as a number or a string, leads to no variable.
             if kind_of(value) != "atom" and needs_visit:
-                self._seen[key] = value
+                self._seen[visit_key] = value
                 self._visit(value, access)
 
     def _queue(self, values: Iterable[Any], access: _Access) -> None:
@@ -282,9 +285,11 @@ class _VariableSearch:
         code = function.__code__
         # Library code is not searched, but it may be a decorator's wrapper around a function of the user.
         if owner_of(code.co_filename) != "user":
+            # `__osp_step__` marks the wrapper that `@step` returns.
             if self._enters_steps or "__osp_step__" not in vars(function):
                 self._queue([vars(function).get("__wrapped__")], _Access(name="", place=None, mentioned=frozenset()))
             return
+        # `uses` lists the global and closure variables in the code, and `mentioned` also has the names of attributes.
         uses, mentioned = uses_of(code)
         cells = dict(zip(code.co_freevars, function.__closure__ or (), strict=True))
         for name, is_global, place in uses:
@@ -309,12 +314,13 @@ class _VariableSearch:
             self._add_container(os.environ, access.named("os.environ"))
         bases = owner.__mro__ if isinstance(owner, type) else (owner,)
         for base in filter(_is_user_defined, bases):
+            # Calling a class runs its constructors without mentioning them.
             for name in sorted(access.mentioned | {"__init__", "__post_init__"}):
                 value = vars(base).get(name, _UNSET)
-                key = id(base), name, access.place is None
-                if value is _UNSET or key in self._seen:
+                visit_key = id(base), name, access.place is None
+                if value is _UNSET or visit_key in self._seen:
                     continue
-                self._seen[key] = base
+                self._seen[visit_key] = base
                 if isinstance(base, ModuleType):
                     self._add_global(vars(base), name, access.named(f"{base.__name__}.{name}"))
                 elif hasattr(type(value), "__get__"):
@@ -388,6 +394,7 @@ def _is_user_defined(owner: Any) -> bool:
     module = owner if isinstance(owner, ModuleType) else sys.modules.get(owner.__module__)
     if module is None:
         return True  # The class was loaded from a file without an import.
+    # A module without a file is built in, and "<frozen >" makes `owner_of` count it as Python's.
     return module.__name__ == "__main__" or owner_of(vars(module).get("__file__") or "<frozen >") == "user"
 
 

@@ -1,9 +1,12 @@
 """The algorithm of `verify`: executes a run many times, and finds the differences that parking or a crash causes.
 
-Each execution is a *trial* (`trials.py`), and a *straight* run is a trial without any disturbance. `Verification.check`
-lists the stages. What a trial shows is flattened into *leaves*, which are strings by path (`leaves.py`), and compared
-with the straight runs leaf by leaf. A `Spot` identifies a step call across trials, and a `CheckpointCut` is a
-checkpoint after which a trial crashes.
+`Verification.check` lists the stages. The terms are:
+
+- A *trial* is one execution (`trials.py`), and its `Plan` says how it is disturbed. A *straight* run is not disturbed.
+- *Leaves* are the parts of a value as strings by path (`leaves.py`). A *sample* holds all leaves of one trial.
+- A *difference* is a leaf whose text occurs in no straight run. A *finding* is the message on a step that causes one.
+- A `Spot` identifies a step call across trials, and a *cut* is a checkpoint after which a trial crashes.
+- The *probe* is the user's function that returns a run's side effects, and `reset` undoes them.
 
 Some leaves vary by themselves: a step may return a new id each time, and threads finish in any order. So a difference
 counts only if the trial shows the same value every time that it is repeated, and no straight run ever does.
@@ -149,11 +152,13 @@ class Verification:
             await self._compare(Plan(is_parked=True))
             for point in _pick_evenly(first.points, self._settings.max_crashes):
                 await self._compare(Plan(crash_at=point, loses_variables=bool(self._shared_variables)))
+            # `cuts` selects the first, a middle and the last checkpoint of each step.
             for cut in _pick_evenly(first.notes.saves.cuts(), self._settings.max_crashes):
                 if cut.spot not in self._bad_checkpoints:
                     await self._check_cut(cut)
         finally:
             restore(self._shared_variables)
+        # Each piece of advice appears once. A step that saves checkpoints gets the advice on its items.
         advice = dict.fromkeys(
             _USE_KEY_OF_ITEM if first.notes.saves.has_saves_of(name) else _USE_KEY
             for name in self._finding_by_unsafe_step
@@ -173,6 +178,7 @@ class Verification:
         """
         __tracebackhide__ = True
         settings, variables = self._settings, self._variables
+        # Treat the workflow's package as the user's code, even if it is installed like a library.
         count_as_users(inspect.unwrap(self._run.workflow.function))
         trial = await self._prepare(Plan(), variables)
         for function in filter(None, (settings.reset, settings.probe)):
@@ -184,6 +190,7 @@ class Verification:
             # Allow a step at a crash twice as long as this whole run has taken.
             self._step_timeout_s += 2 * (monotonic_s() - began_s)
             self._select_variables()
+            # The lists were found only during this trial, so their earlier lengths come from their first contents.
             lengths = {variable: len(variable.first) for variable in self._observed_lists}
             self._straight_samples.append(await self._collect_sample(trial, lengths))
             problem: str | None
@@ -320,16 +327,20 @@ class Verification:
         visible = [key for key in differences if key.is_visible]
         if not visible:
             return
-        for name in sample.repeated_steps:
-            if name not in self._finding_by_unsafe_step:
-                await self._check_repetition(name, sample, visible)
+        for step_name in sample.repeated_steps:
+            if step_name not in self._finding_by_unsafe_step:
+                await self._check_repetition(step_name, sample, visible)
+        # Any unsafe step may explain the difference, and `check` reports that step at the end.
         if not self._finding_by_unsafe_step:
             raise AssertionError(f"{self._describe_difference(sample, visible[0])}, {_describe_disturbance(trial)}.")
 
     async def _unexplained_differences(self, sample: _Sample) -> list[_LeafKey]:
         """Return the leaves in which a trial differs, unless a step known to be unsafe or flaky explains that."""
-        repeated = sample.repeated_steps
-        is_reported = bool(repeated) and all(name in self._finding_by_unsafe_step for name in repeated)
+        repeated_steps = sample.repeated_steps
+        is_reported = bool(repeated_steps) and all(
+            step_name in self._finding_by_unsafe_step for step_name in repeated_steps
+        )
+        # A void trial had to repeat an `at_most_once` step, so it proves nothing.
         if sample.trial.is_void or is_reported:
             return []
         differences = await self._confirmed_differences(sample)
@@ -351,21 +362,21 @@ class Verification:
                     f"{self._describe_lost_variables(plan)}"
                 )
 
-    async def _check_repetition(self, name: str, sample: _Sample, differences: list[_LeafKey]) -> None:
-        """Record the step `name` in `_finding_by_unsafe_step` if repeating that step alone makes a difference."""
+    async def _check_repetition(self, step_name: str, sample: _Sample, differences: list[_LeafKey]) -> None:
+        """Record the step `step_name` in `_finding_by_unsafe_step` if repeating that step alone makes a difference."""
         # The crash repeated several steps, so isolate this one in a trial where the others return their earlier
         # results.
         if len(sample.repeated_steps) > 1:
-            sample = await self._run_trial(sample.trial.plan._replace(only_repeats=name))
+            sample = await self._run_trial(sample.trial.plan._replace(only_repeats=step_name))
             differences = [key for key in await self._confirmed_differences(sample) if key.source != "outcome"]
-        location = next((call.place for call in sample.trial.notes.repeated.values() if call.name == name), None)
+        location = next((call.place for call in sample.trial.notes.repeated.values() if call.name == step_name), None)
         if not differences or location is None:
             return
         clearest = _clearest_of(differences)
         description = self._describe_difference(sample, clearest, has_location=False)
         other_cause = "" if clearest.source == "probe" else ", or needs something that an earlier step left in memory"
-        self._finding_by_unsafe_step[name] = (
-            f"{location}: step {name} is not safe to repeat{other_cause}: {description}, "
+        self._finding_by_unsafe_step[step_name] = (
+            f"{location}: step {step_name} is not safe to repeat{other_cause}: {description}, "
             f"{_describe_disturbance(sample.trial)}."
         )
 
@@ -375,6 +386,7 @@ class Verification:
         sample = await self._run_trial(Plan(cut=cut))
         call = first_notes.calls[cut.spot]
         saves = sample.trial.notes.saves
+        # More checkpoints than in a straight run mean that the step repeated items, and fewer that it skipped some.
         extra_saves = saves.count_by_spot[cut.spot] - first_notes.saves.count_by_spot[cut.spot]
         # A step that repeats items and is already reported as unsafe needs no second finding. A `cut_value` of None
         # means that this trial never reached the checkpoint.
@@ -448,6 +460,7 @@ class Verification:
         """Return whether a trial differs because parallel steps ended in another order, on which code may depend."""
         if trial.stuck is not None:
             return False
+        # A straight run had the same order without these differences, so the order is not their cause.
         if any(straight.trial.order == trial.order for straight in self._straight_samples):
             return False
         # A step that got the same arguments but had another outcome is a cause that the order does not explain.
@@ -484,6 +497,7 @@ def _clearest_of(differences: list[_LeafKey]) -> _LeafKey:
 def _subject_of(key: _LeafKey, step_name: str | None) -> str | None:
     """Return the words for a leaf in a message. `step_name` is None for a leaf that belongs to no step."""
     if step_name is None:
+        # For "list", the message reads "that 'sent' gets 7 is true in a straight run, but nothing".
         subjects = {"result": f"the result{key.path}", "probe": f"probe(){key.path}", "list": f"that {key.path}"}
         return subjects.get(key.source)
     if key.source == "outcome":

@@ -64,6 +64,7 @@ class Verifier:
 
         if not isinstance(workflow, Workflow):
             raise InvalidOptionError("verify", f"needs a function with @workflow, not {workflow!r:.60}")
+        # This validates the arguments and starts nothing. Each execution starts a copy of this run.
         run = workflow.make_run(workflow, args, kwargs)
         with tempfile.TemporaryDirectory(prefix="osprotocol-test-") as folder:
             first_trial = await Verification(self._settings, run, Path(folder)).check()

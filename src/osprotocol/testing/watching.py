@@ -5,7 +5,8 @@ ones, and they write to the trial's `Notes`, which `verification.py` then compar
 each step's function, to record every try and to call the user's stand-in, if there is one.
 
 A `Spot` is a run's name and a position, and is equal in every trial. A *place* is a ``file:line`` in the user's code.
-`Leaves` is a value flattened for comparison (`leaves.py`).
+`Leaves` is a value flattened for comparison (`leaves.py`). A *stand-in* is a function that the test supplies in place of
+a step. `Notes` has nothing to do with the notes of type metadata.
 """
 
 from __future__ import annotations
@@ -105,11 +106,12 @@ class Notes:
     saves: CheckpointTracker = field(default_factory=CheckpointTracker)
 
     def may_reuse(self, spot: Spot, before: StepCall) -> bool:
-        """Return whether an unrecorded step returns its earlier result, so that another step is tested in isolation.
+        """Return whether a step in `unrecorded` reuses its earlier result, so that another step is tested alone.
 
         `before` is the step's try from before the crash. In a trial that crashes after a checkpoint, all steps but the
         one with that checkpoint reuse their results, unless the result is an iterator, which is used up.
         """
+        # The cut is the checkpoint after which this trial crashes; None in all other trials.
         if self.saves.cut is None:
             return self.only_repeats is not None and self.only_repeats != before.name
         value, _ = before.returned or (None, None)
@@ -163,6 +165,7 @@ class Placed(Attempt):
         If neither is known, return the line of the newest operation, or else that of the workflow's definition.
         """
         while position and Spot(self.run, position) not in self.places:
+            # Go outward: from "3.2.1" to "3.2", and then to "3".
             position = position.rpartition(".")[0]
         return self.places.get(Spot(self.run, position)) or self.last_place or defined_at(self.claim.workflow.function)
 
@@ -194,6 +197,8 @@ class Watched(Placed):
         position 2 is ``@1/2@1``.
         """
         state, name_by_run_id = self.claim.state, self._notes.runs
+        # A child run is named after its parent, and a run of `ctx.start` after its starter. The verified run has
+        # neither.
         start_path = self._notes.starts.get(state.id, "")
         path = start_path if state.parent_id is None else f"{name_by_run_id[state.parent_id]}/{state.position}"
         self.run = name_by_run_id[state.id] = f"{path}@{self.history.chapter}"
@@ -207,6 +212,7 @@ class Watched(Placed):
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         """Record the outcome of the workflow's function, unless it was unwound, cancelled or misused its context."""
         was_interrupted = self.claim.is_over or self.cancellation.is_delivered or self.diagnostics.error
+        # Only the first trial has `variables`, and only its endings are replayed.
         if self._notes.variables is not None and not was_interrupted:
             self._notes.endings.append(Ending(self.claim.workflow, self.claim.state, outcome_of(error, result)))
         super().has_ended(error, result)
@@ -215,6 +221,7 @@ class Watched(Placed):
         """Return the line that calls a step. For an undo, that is the `Saga.undo` call that registered it."""
         # An undo's idempotency key ends with the position of that call.
         origin = step.idempotency_key.rpartition(":")[2]
+        # No line calls an undo, so its own position has no place.
         is_undo = Spot(self.run, step.position) not in self.places and Spot(self.run, origin) in self.places
         return self.place_at(origin if is_undo else step.position)
 
@@ -230,7 +237,7 @@ class Watched(Placed):
         function = stand_in or definition.function
         is_async = definition.is_async if stand_in is None else inspect.iscoroutinefunction(stand_in)
 
-        async def finish(step_try: _TryRecorder, value: Any) -> Any:
+        async def await_and_record(step_try: _TryRecorder, value: Any) -> Any:
             try:
                 return step_try.record_result(await value if inspect.isawaitable(value) else value)
             except Exception as error:
@@ -238,7 +245,7 @@ class Watched(Placed):
                 raise
 
         @functools.wraps(definition.function)
-        def call(*args: Any, **kwargs: Any) -> Any:
+        def call_and_record(*args: Any, **kwargs: Any) -> Any:
             step_try = _TryRecorder(self, definition, args, kwargs, tracks_variables=stand_in is None)
             try:
                 if step_try.reused_result is None:
@@ -248,11 +255,13 @@ class Watched(Placed):
             except Exception as error:
                 step_try.record_error(error)
                 raise
+            # The outcome is known only once the runtime awaits it. A reused result of an async step must be awaitable
+            # too.
             if is_async or inspect.iscoroutine(value):
-                return finish(step_try, value)
+                return await_and_record(step_try, value)
             return step_try.record_result(value)
 
-        return replace(definition, function=call, is_async=is_async)
+        return replace(definition, function=call_and_record, is_async=is_async)
 
     async def _around_process(
         self,
@@ -299,6 +308,7 @@ class _TryRecorder:
         *,
         tracks_variables: bool,
     ) -> None:
+        # The recorder is created inside the step, so `running` holds that step.
         notes, step = attempt._notes, cast(RunningStep, running.get())
         spot = Spot(attempt.run, step.position)
         self._definition = definition
@@ -308,6 +318,8 @@ class _TryRecorder:
         )
         notes.calls[spot] = self._call
         notes.saves.watch(spot, step)
+        # If the step ran before the crash and its outcome was lost, this try either reuses that result or is a
+        # repetition.
         unrecorded_call = notes.unrecorded.pop(spot, None)
         self.reused_result = None
         if unrecorded_call is not None and notes.may_reuse(spot, unrecorded_call):
