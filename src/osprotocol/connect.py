@@ -63,7 +63,7 @@ class _PydanticUrl(Protocol):
 
 
 class _TestHost(Protocol):
-    """The fixture ``osp``, for the clients that an application opens under it."""
+    """The fixture ``osp``, which can redirect an application's clients to the test's database."""
 
     def takes(self, path: Path | None, *, is_default: bool) -> bool:
         """Return whether a client belongs to the test. `path` is None unless its address names a file."""
@@ -503,7 +503,7 @@ async def _wait_for_child_rollbacks(engine: Any, run_id: str) -> None:
 
 
 def _watch_earlier_runs(engine: Any) -> Callable[[str], None]:
-    """Warn if a script's worker continues earlier runs. Returns a function that takes the id of its own."""
+    """Warn if the script's worker continues earlier runs. Return a function to call with the script's own run id."""
     if engine.name != "embedded":
         return lambda run_id: None
     from osprotocol._engine.worker.earlier_runs import EarlierRunsWarning

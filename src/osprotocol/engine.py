@@ -484,7 +484,7 @@ class Engine(Protocol):
         """Return the same events as `read_events`, without their potentially large values."""
 
     async def whole(self, holder: Holder) -> Holder:
-        """Return an event, step or request of this engine with its preview replaced by the value, if at most 1 MiB."""
+        """Return an event, step or request with its preview replaced by the value, if that is at most 1 MiB."""
 
     def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
         """Yield the JSON of a run's large value, in chunks."""

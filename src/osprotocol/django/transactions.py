@@ -65,6 +65,7 @@ def _is_in_test(connection: Any) -> bool:
 
 
 def _is_in_sqlite_transaction() -> bool:
+    """Return whether this thread is in ``atomic()`` on SQLite. The hook in `_blocking/routes.py` says why."""
     return any(
         connection.vendor == "sqlite" and connection.in_atomic_block
         for connection in connections.all(initialized_only=True)
