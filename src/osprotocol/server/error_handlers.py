@@ -38,7 +38,8 @@ async def _on_error(request: Request, error: Exception) -> Response:
     """Respond to one of the library's own errors. A browser that is not signed in is redirected to sign in."""
     assert isinstance(error, OSProtocolError)
     if isinstance(error, NotSignedInError) and is_page(request):
-        # After signing in, the user returns to this page. Drop the code of a link, which has proved invalid.
+        # After signing in, the user returns to this page. Drop "code", the secret of an answer link
+        # (`auth/answer_links.py`), which has proved invalid.
         query = request.url.remove_query_params("code").query
         path = request.url.path + (f"?{query}" if query else "")
         location = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
@@ -51,7 +52,8 @@ async def _on_error(request: Request, error: Exception) -> Response:
             return outage_response(request)
     if error.http_status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         _log.error("%s %s: %s", request.method, request.url.path, error)
-    # During a database outage, Prometheus gets the metric that reports it instead of an error.
+    # During a database outage, Prometheus gets the metric that reports it instead of an error. `outage_response`
+    # returns that metric for this path, and a plain error page for a page.
     is_scrape = request.url.path == "/metrics"
     return outage_response(request) if is_scrape and is_outage(error) else error_response(error)
 
@@ -79,7 +81,7 @@ class _HttpError(UsageError):
 
 
 async def _on_http_exception(request: Request, error: Exception) -> Response:
-    """Respond to an error of Starlette's router, such as an unknown path or an unsupported method."""
+    """Respond to an `HTTPException` from a route or from Starlette's router, such as for an unknown path."""
     assert isinstance(error, HTTPException)
     detail_by_status = {
         404: "no such path; docs/http-api.md lists them",

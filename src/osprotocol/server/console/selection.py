@@ -85,14 +85,16 @@ def filter_from_query(query: QueryParams, now: datetime) -> Filter:
     check_one_workflow(query)
     text_by_name = {name: query.get(name, "").strip() for name in FILTER_PARAMETERS}
     run_filter = _basic_filter(query, text_by_name)
+    # `failure` selects the runs that failed for one reason, so it implies failed runs.
     selects_only_unsuccessful = run_filter.failure is not None or (
         bool(run_filter.status) and _UNSUCCESSFUL.issuperset(run_filter.status)
     )
     is_search = run_filter.text or run_filter.arguments
     includes_children = text_by_name["children"] or text_by_name["retrying"] or is_search or run_filter.parent_id
     hides_continued = selects_only_unsuccessful and not text_by_name["continued"]
-    # For `children` and `continued`, False excludes such runs and None includes them. `_bounded` limits a search of
-    # arguments to the last 24 hours, unless the query has a time of its own.
+    # For `children` and `continued`, False excludes such runs and None includes them. An absolute bound takes
+    # precedence over a period. `_bounded` limits a search of arguments to the last 24 hours, unless the query has a
+    # time of its own.
     return replace(
         run_filter,
         started_after=_parse_instant("startedAfter", text_by_name) or _period_start("since", text_by_name, now),
@@ -130,6 +132,7 @@ def pinned_query(query: QueryParams, now: datetime, *, ended: bool) -> str:
     """
     run_filter = filter_from_query(query, now)
     instants = (run_filter.started_after, run_filter.started_before, run_filter.ended_after, run_filter.ended_before)
+    # `filter_from_query` has already turned the periods into instants.
     bounds = dict(zip(_BOUNDS, instants, strict=True))
     upper_bound = "endedBefore" if ended else "startedBefore"
     # Instants in URLs have only milliseconds. Adding one keeps the runs of the current millisecond in the selection.
@@ -145,9 +148,10 @@ def pinned_query(query: QueryParams, now: datetime, *, ended: bool) -> str:
 
 
 def without(query: QueryParams) -> Callable[[str, str], str]:
-    """Return a function that builds the query string without one filter, given by its name and value.
+    """Return a function that builds the query string without one filter, given by the filter's name and value.
 
-    The value is needed because ``status`` and ``label`` may occur several times.
+    The value is needed because ``status`` and ``label`` may occur several times. Parameters that are not filters, such
+    as the cursor, are dropped too.
     """
 
     def query_without(removed_name: str, removed_value: str) -> str:

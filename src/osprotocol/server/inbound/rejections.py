@@ -53,6 +53,7 @@ class RejectionCounterMiddleware:
             return
 
         async def count_and_send(message: Message) -> None:
+            # Only the message that starts the response has a status.
             if (status := message.get("status", 0)) >= 400 and status != _UNAVAILABLE:
                 # Count only for receivers that exist. If the lookup fails, the sender still gets its response.
                 with suppress(ReceiverNotFoundError, EngineError):
@@ -65,15 +66,18 @@ class RejectionCounterMiddleware:
         """Count one rejection for a receiver, and log a warning unless the receiver had one in the last hour."""
         clock, now = self._services.clock, self._services.clock.now()
         reason = f"status {status}: " + _REASON_BY_STATUS.get(status, "the sender's log has the response")
+        # `QUIET_US` is one hour.
         if now - self._logged_at_by_name.get(name, 0) >= QUIET_US:
             self._logged_at_by_name[name] = now
             _log.warning("receiver %s refused a delivery with %s. 'osp doctor' counts further ones", name, reason)
         if not self._pending_tallies:
             clock.call_at(now + US_PER_S, self._write)
-        # A new tally counts one occurrence, whose first and last time are both now.
+        # "refused" is the stored kind of tally for rejections. A new tally counts one occurrence, whose first and last
+        # time are both now. `merge_tallies` adds it to any pending tally for the same thing.
         self._pending_tallies = merge_tallies([*self._pending_tallies, Tally("refused", name, now, now, reason=reason)])
 
     def _write(self) -> None:
+        """Queue a write of the pending tallies, without waiting for it. They are lost if the engine has closed."""
         tallies, self._pending_tallies = self._pending_tallies, []
         with suppress(EngineClosedError):
             self._services.database.write_later(partial(add_tallies, tallies=tallies))

@@ -2,6 +2,9 @@
 
 The list shows the newest entries first. Entries are numbered, and the query parameter ``before`` pages back from a
 number. One download has the entries as they are; the other has only the decisions on requests in a period.
+
+`read_audit` leaves out the entries that `state.principal` may not see. Code that reads `state.services.audit_log`
+directly must pass `principal.workflows` itself.
 """
 
 from __future__ import annotations
@@ -57,11 +60,14 @@ async def audit_page(request: Request, state: RequestState, principal: Auditor) 
         problem=problem,
         entries=entries,
         titles=await _run_titles(state, entries),
+        # The `before` of the link to older entries; None on the last page.
         following=next_before,
+        # The current filters, which fill the form and are kept in links.
         asked=FormValues(filters),
         before=before,
         # A principal who is restricted to some workflows does not get the names of all users.
         people=sorted(user.name for user in await state.services.users.all()) if principal.workflows is None else (),
+        # The number and hash of the newest entry, which the page shows after a successful verification.
         head=await state.services.audit_log.head(),
         # "" means not checked, None that the log is intact, and a number is the first altered entry.
         checked=await state.services.audit_log.verify() if "verify" in request.query_params else "",

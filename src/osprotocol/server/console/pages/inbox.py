@@ -112,6 +112,7 @@ async def render_inbox(
     """
     view = view if view in dict(VIEWS) else "mine"
     inbox_filter = inbox_filter_in(http)
+    # The open requests that the user may answer, all visible open requests, and whether the read hit its limit.
     mine, everything, has_more = await eligibility.inbox_requests(state, inbox_filter)
     if view == "done":
         view_requests = await _recently_answered(state, inbox_filter)
@@ -124,6 +125,7 @@ async def render_inbox(
     workflows = {inbox_filter.workflow, *(listed.workflow for listed in (*everything, *view_requests))}
     if inbox_filter.query:
         workflows |= set(state.engine._catalog().names)
+    # Whether the caller chose the open request, as opposed to the default below.
     is_chosen = question is not None
     if question is None and page_requests:
         question = await question_of(state, page_requests[0])
@@ -136,9 +138,12 @@ async def render_inbox(
         counts={"mine": len(mine), "all": len(everything)},
         items=page_requests,
         start=start,
+        # The offsets of the previous and the next page; None if there is no such page.
         earlier=max(0, start - _PAGE_SIZE) if start else None,
         later=start + _PAGE_SIZE if len(view_requests) > start + _PAGE_SIZE else None,
+        # Whether there are newer requests that were not read.
         is_full=has_more,
+        # The filter as query parameters, for links and forms; empty without a filter.
         narrowed=inbox_filter.query,
         workflows=sorted(workflows - {""}),
         starters_text=starters_text,
@@ -148,6 +153,7 @@ async def render_inbox(
         can_answer=state.principal.may(Permission.ANSWER),
         groups=GROUPS,
         group_of=lambda request: _deadline_group(request, now(http)),
+        # Picks the first few values of a payload, as (name, text) pairs.
         facts_in=facts_in,
         mark=current_decimal_mark(),
         select_all=http.query_params.get("select") == "all",
@@ -229,6 +235,7 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
     view = "all" if form.get("view") == "all" else "mine"
     if decision not in ("approve", "reject") or not picks:
         problem = "Choose at least one request." if not picks else "Choose Approve or Reject."
+        # With None, no particular request is opened beside the list.
         return await render_inbox(http, state, view, None, status=422, trouble=problem)
     if not form.get("confirmed") or "recount" in http.query_params:
         return await _render_confirmation(http, state, picks, decision=decision, reason=reason, view=view)
@@ -245,9 +252,13 @@ async def _render_confirmation(
     http: HttpRequest, state: ScopedState, picks: list[_Pick], *, decision: str, reason: str, view: str
 ) -> HTMLResponse:
     """Show the selected requests in full, each with a checkbox. Nothing is recorded."""
-    requests_and_versions = [(await _find_request_or_none(state, request_id), seen) for request_id, seen in picks]
+    requests_and_versions = [
+        (await _find_request_or_none(state, request_id), seen_version) for request_id, seen_version in picks
+    ]
     questions_and_versions = [
-        (await question_of(state, request), seen) for request, seen in requests_and_versions if request is not None
+        (await question_of(state, request), seen_version)
+        for request, seen_version in requests_and_versions
+        if request is not None
     ]
     # A request is checked in advance only if it is unchanged since it was selected, and no part of it is collapsed.
     # Collapsed parts do not matter for a rejection, or on a recount, where the reader has already checked the box on
@@ -255,19 +266,21 @@ async def _render_confirmation(
     allows_collapsed = decision == "reject" or "recount" in http.query_params
     checked_payload_by_id = {
         question.request.id: question.request.payload
-        for question, seen in questions_and_versions
-        if question.can_answer and seen == question.request.seen and (allows_collapsed or not question.folded)
+        for question, seen_version in questions_and_versions
+        if question.can_answer and seen_version == question.request.seen and (allows_collapsed or not question.folded)
     }
     return await render(
         http,
         "decide_many.html",
         chosen=questions_and_versions,
+        # The requests whose checkbox starts checked.
         ticked=checked_payload_by_id,
         totals=totals_of(list(checked_payload_by_id.values()), current_decimal_mark()),
         deleted=len(requests_and_versions) - len(questions_and_versions),
         decision=decision,
         reason=reason,
         view=view,
+        # The template shows the confirmation form if there are no results.
         results=None,
         narrowed=inbox_filter_in(http).query,
     )
@@ -290,6 +303,7 @@ async def _vote_and_render_results(
         reason=reason.strip() or None,
         requests=tuple(votes.values()),
     )
+    # The votes are cast concurrently, on behalf of the principal.
     vote_results = await for_each_item(
         votes, principal, lambda request_id: cast_bulk_vote(state, body, votes[request_id])
     )

@@ -4,6 +4,9 @@ This module collects what the top of the page shows, and `run_tabs.py` adds the 
 the run's `Timeline`, which is built from its events and has one *bar* for each operation or request. The *offer*
 (`offers.py`) says which buttons to show. Events are numbered from 1, and reads take the number *after* which to begin,
 so event ``n`` is read with ``n - 1``.
+
+`state.engine` and `state.scoped` are the same `ScopedEngine`, which returns only what the user may see; the second has
+the type for its extra methods. ``request`` is the HTTP request, and ``open_requests`` are the run's requests to people.
 """
 
 from __future__ import annotations
@@ -80,6 +83,7 @@ async def _render_page(
     run, open_requests, current_time = update.read(), update.requests(), now(request)
     timeline = await _read_timeline(request, state, run)
     history_filters = history_filters_for(state.principal)
+    # This function returns the current query string with some parameters changed.
     query_with = linker(request)
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history_filters else "timeline"
@@ -101,6 +105,7 @@ async def _render_page(
         run=run,
         tab=tab,
         tabs=TABS,
+        # The labels of the filters within the history tab.
         history=history_filters,
         link=link_to_this_page,
         headline=headline(run, open_requests, timeline, current_time),
@@ -114,7 +119,9 @@ async def _render_page(
         if timeline.may_have_checkpoints
         else [],
         saves_checkpoints=timeline.saves_checkpoints,
+        # Where the run's time went: working, waiting, paused and so on.
         clocks=time_breakdown(timeline, current_time),
+        # How many early events of a long chapter the timeline leaves out.
         skipped=timeline.skipped,
         chapter=timeline.chapter,
         chapter_began=timeline.created_at,
@@ -123,9 +130,11 @@ async def _render_page(
         is_paused=is_paused(run),
         offer=offer,
         saga_note=await _saga_note(state, run, offer),
+        # Whether the user may control runs: pause, resume, cancel, retry or fork.
         may_steer=state.principal.may(Permission.STEER),
         can_start=state.principal.may(Permission.START) and run.workflow in state.engine._catalog().names,
         answerable=answerable_requests,
+        # The answer form on the page is for the first request that the user may answer.
         question=await question_of(state, answerable_requests[0], run=run) if answerable_requests else None,
         open_requests=open_requests,
         successor=await _read_successor(state, run),
@@ -147,6 +156,7 @@ async def _saga_note(state: ScopedState, run: RunSnapshot, offer: Offer) -> str:
 async def _notice(state: ScopedState, run: RunSnapshot, notice_key: str) -> str | None:
     """Return the notice about the action that redirected here, which ``?done=`` names; None if there is none."""
     if notice_key == "retried" and run.origin is not None and run.origin.kind == "retry":
+        # The arguments are the id of the failed run, and that of its retry, which is this run.
         return after_retry(await previews_of(state).repeated_sagas(run.origin.run_id, run.id))
     return notice_of(notice_key, run)
 
@@ -158,6 +168,7 @@ async def _read_timeline(request: Request, state: ScopedState, run: RunSnapshot)
     ``step`` that is not in the end.
     """
     query = request.query_params
+    # `recent_timeline` reads only the last events, and returns None for a short chapter.
     recent = None if query.get("whole") or query.get("only") else await recent_timeline(state.engine, run)
     if recent is not None and ("step" not in query or recent.find(query["step"])):
         return recent
@@ -185,6 +196,7 @@ async def _count_children(state: ScopedState, run: RunSnapshot, timeline: Timeli
 
 async def _read_failure(state: ScopedState, run: RunSnapshot, timeline: Timeline) -> FailureSummary | None:
     """Return the summary of why the run failed; None if it did not fail."""
+    # The operation that failed the run, if any. Its event has the error's details.
     bar = cause_of(run, timeline)
     events = [] if bar is None or not bar.event else await state.engine.read_events(run.id, bar.event - 1, 1)
     return failure_of(run, timeline, last_event_data(events))
@@ -192,6 +204,7 @@ async def _read_failure(state: ScopedState, run: RunSnapshot, timeline: Timeline
 
 async def _count_similar_failures(state: ScopedState, run: RunSnapshot) -> int:
     """Count the workflow's other runs that failed for the same reason in the last day and were not retried."""
+    # `run.failure` identifies the reason of a failure, so that runs can be filtered by it.
     if run.failure is None:
         return 0
     # The 1 is the number of histogram columns. Only the total is used.
@@ -256,6 +269,7 @@ async def steer(
                     notice_key = "resumed"
                 case "cancel":
                     # This returns "cancelled" or "cancelling", and both are keys of notices.
+                    # With "force", the cancel is not graceful. None leaves the choice to the default.
                     notice_key = await execution.cancel(
                         reason, by=principal.name, graceful=False if fields["force"] else None
                     )

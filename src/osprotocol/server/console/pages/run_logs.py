@@ -20,7 +20,10 @@ from osprotocol.server.console.rendering import as_text
 
 LINES_PER_PAGE = 500
 LEVELS = ("debug", "info", "warning", "error", "critical")
-"""The log levels, from the least to the most severe. A line with any other level passes every level filter."""
+"""The log levels, from the least to the most severe, which ``_run_logs.html`` repeats.
+
+A line with any other level passes every level filter.
+"""
 
 
 class LogPage(NamedTuple):
@@ -31,8 +34,9 @@ class LogPage(NamedTuple):
         page: the number of the page; page 1 has the newest lines.
         pages: the number of pages.
         found: the number of lines on all pages; left at 0 for an unfiltered log that fits on one page.
-        level, text, key: the filter, as in `log_page`.
-        failure: the number of the line on this page that says why the run failed; 0 if none does.
+        level, text, key: the filter, as in `log_page`. Here, as in `LogLine`, `key` is the position of a step.
+        failure: the number of the line on this page that says why the run failed, which gets the anchor ``#failure``;
+            0 if none does.
     """
 
     lines: Sequence[LogLine]
@@ -60,8 +64,8 @@ async def log_page(
     """
     levels = LEVELS[LEVELS.index(level) :] if level in LEVELS else ()
     if not (levels or text or key) and page <= 1:
-        # A shortcut for short logs. A negative limit reads the newest lines, and one extra line shows whether there is
-        # a second page.
+        # A shortcut for short logs. The arguments are the line number after which to read, and the limit. A negative
+        # limit reads the newest lines, and one extra line shows whether there is a second page.
         newest = await engine.logs(run.id, 0, -(LINES_PER_PAGE + 1))
         if len(newest) <= LINES_PER_PAGE:
             return LogPage(newest, failure=_failure_line_number(newest, run))

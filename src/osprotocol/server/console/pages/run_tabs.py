@@ -3,6 +3,8 @@
 `run.py` calls `tab_variables` for the selected tab only, and passes the result to the template. A timeline has one
 *bar* for each operation or request of the run. Events are numbered from 1, and `read_events` takes the number *after*
 which to begin and a limit: ``(n - 1, 1)`` reads event ``n``, and ``(0, -1)`` reads the last event.
+
+`state.engine` and `state.scoped` are the same `ScopedEngine`, which returns only what the user may see.
 """
 
 from __future__ import annotations
@@ -98,6 +100,7 @@ async def _values_tab(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     last_events: list[Event] = []
     if run.status is RunStatus.COMPLETED:
         last_events = await state.engine.read_events(run.id, 0, -1)
+    # Only the first page of children is shown, so the cursor is None.
     children = await state.engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE_DEFAULT, None)
     return {
         "input": last_event_data(first_events).get("input"),
@@ -105,6 +108,7 @@ async def _values_tab(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
         "result": last_event_data(last_events).get("result"),
         "large_result": last_events[-1].large if last_events else None,
         "children": children.items,
+        # None if all children are listed.
         "more_children": children.next_cursor,
     }
 
@@ -133,6 +137,7 @@ async def _timeline_tab(request: Request, state: ScopedState, run: RunSnapshot, 
     outline_by_id = await state.scoped.outlines([bar.run_id for bar in timeline.bars if bar.run_id])
     timeline = timeline.with_runs(outline_by_id)
     requested_bar = timeline.find(query["step"]) if "step" in query else None
+    # The bar of the operation that failed the run; None if there is none.
     cause = cause_of(run, timeline)
     selected = requested_bar or cause
     view = ViewOptions(
@@ -148,6 +153,7 @@ async def _timeline_tab(request: Request, state: ScopedState, run: RunSnapshot, 
         "only": view.only,
         "shows_unfinished_runs": not all(outline.has_ended for outline in outline_by_id.values()),
         "selected": selected,
+        # Whether the URL selected the bar, as opposed to the default.
         "is_chosen": requested_bar is not None,
         "checkpoint": await _checkpoint_of(state, run, timeline, selected),
         "detail": None if selected is None else await _bar_detail(state, run, selected, is_cause=selected is cause),
@@ -183,10 +189,13 @@ async def _bar_detail(state: ScopedState, run: RunSnapshot, bar: Bar, *, is_caus
         # The event of a child run has the error in a field. The event of a failed step is the error itself.
         error = event_data.get("error") if bar.kind == "child" else event_data
         detail["error"] = error or {"type": "", "message": bar.outcome}
+        # The texts that name the failed items of a fan-out.
         detail["failed_items"] = items_in(event_data.get("details"))
     elif bar.outcome == "completed" and "result" in event_data:
         detail["result"], detail["large"] = event_data["result"], events[-1].large
     detail["is_cause"] = is_cause
+    # Several failures can lead to the run's error. `is_cause` holds for the main one, and `is_cause_of_failure` for
+    # each.
     detail["can_retry"] = (
         not is_cause and bar.outcome in ("failed", "cancelled") and is_cause_of_failure(run, bar.position)
     )
@@ -212,13 +221,15 @@ async def _fork_point(state: ScopedState, run: RunSnapshot, bar: Bar | None) -> 
     """
     if bar is None or bar.position is None or not state.principal.may(Permission.STEER):
         return ForkPoint()
+    # A bar is not *lasting* if a retry has superseded it, or if it is an undo or was rolled back.
     is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and bar.is_lasting
     if not is_finished or bar.kind == "attention":
         return ForkPoint()
     # While the run continues, another step of that name may complete before the button is pressed.
     has_stable_name = run.status.is_final and bar.kind in ("step", "child")
-    references = [bar.name, bar.position] if has_stable_name else [bar.position]
-    forks = {reference: Fork(state.principal.name, reference) for reference in references}
+    names_to_try = [bar.name, bar.position] if has_stable_name else [bar.position]
+    # The arguments of `Fork` are who forks, and the operation after which to fork.
+    forks = {after_step: Fork(state.principal.name, after_step) for after_step in names_to_try}
     # This is a dry run. `unchecked` has the references whose check would have needed too many reads.
     obstacles, unchecked = (await previews_of(state).verdicts({run.id: forks}, FOR_ONE_RUN))[run.id]
     if bar.position in obstacles:

@@ -29,6 +29,7 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 AnyUser = Annotated[Principal, allow(Permission.OWN)]
+"""A caller who may manage their own account."""
 UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 ABSENCES = {"1": "1 day", "3": "3 days", "7": "1 week", "14": "2 weeks", "21": "3 weeks", "28": "4 weeks"}
 """The choices for the length of an absence, as labels by days.
@@ -87,6 +88,7 @@ async def _render_page(
             role.value: sorted(permission.value for permission in GRANTS[role] - unlisted_permissions) for role in Role
         },
         tokens=list(reversed(await state.services.tokens.all() if is_user_admin else await own_tokens(state))),
+        # The template's name for a user who may manage users.
         is_keeper=is_user_admin,
         users=await state.services.users.all() if is_user_admin else [],
         lifetimes=LIFETIMES,
@@ -121,6 +123,7 @@ async def choose_password(request: Request, state: RequestState, principal: AnyU
     authenticator = authenticator_of(request)
     client_address = authenticator.client_address(request)
     try:
+        # This is stricter than `Principal.check_session`, which would let an admin's token through.
         if principal.session is None:
             raise NotPermittedError(principal.name, "choose a password with a token", "sign in with a browser")
         # A guess at the current password counts against the same limit as a sign-in. The try counts as failed until
@@ -135,10 +138,12 @@ async def choose_password(request: Request, state: RequestState, principal: AnyU
         if new_password != str(form.get("again", "")):
             raise InvalidOptionError("password", "must be the same in both fields")
         new_hash = await authenticator.passwords.hash(new_password)
+        # `acting_as` attributes the writes in the block to the caller, including how the caller was authenticated.
         with acting_as(principal):
             await state.services.users.change(principal.name, password_hash=new_hash, by=principal.name)
     except OSProtocolError as error:
         return await _render_page(request, state, problem=error, area="password")
+    # Make open live streams check their rights again at once.
     authenticator.notify_rights_changed()
     response = redirect("/settings?done=saved#password")
     # Changing the password has ended all of the user's sessions, including this one.
@@ -152,7 +157,8 @@ async def choose_deputy(request: Request, state: RequestState, principal: AnyUse
     form = await request.form(max_files=0)
     deputy, days = str(form.get("deputy", "")).strip(), str(form.get("days", ""))
     try:
-        # A leaked token must not be able to redirect the user's votes.
+        # Require a browser session, so that a leaked token cannot redirect the user's votes. A token that may manage
+        # users is exempt.
         principal.check_session("choose a deputy")
         if days not in ABSENCES and form.get("action") != "back":
             raise InvalidOptionError("until", "choose one of the listed times")
@@ -257,6 +263,7 @@ async def change_user(name: str, request: Request, state: RequestState, principa
         saves_rights = disabled is None
         if saves_rights and (not roles or not set(roles) <= {role.value for role in Role}):
             raise InvalidOptionError("roles", "choose at least one of the roles")
+        # Validate the roles with the API's own model.
         change = ChangeUserBody.model_validate({"roles": roles if saves_rights else None, "disabled": disabled})
         # None leaves a setting unchanged. An empty workflows field gives (), which lifts the restriction to some
         # workflows.
@@ -271,12 +278,14 @@ async def change_user(name: str, request: Request, state: RequestState, principa
                 all_workflows=workflows == (),
                 disabled=disabled,
                 by=principal.name,
+                # Reject a change after which no admin would be left.
                 keep_an_admin=True,
             )
     except OSProtocolError as error:
         return await _render_page(request, state, problem=error, area="people")
     authenticator_of(request).notify_rights_changed()
-    # If the change has left requests waiting for this user that nobody can decide, offer to reassign them.
+    # A request is *stranded* if it waits for this user, who cannot answer it, and too few others can. Offer to reassign
+    # such requests.
     if (await state.services.open_requests.with_stranded(user)).stranded:
         return redirect(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
     return redirect("/settings?done=saved#people")

@@ -8,6 +8,10 @@ engine is in doubt, and is answered with retry, accept or skip. An *interrupt* i
 The inbox and the pages of a run and of a request call `question_of` to get what their templates show. Their forms post
 to routes that call `answer` or `delegate`, which use the same functions as the HTTP API.
 
+The routes are in `pages/request.py`. If `answer` raises, they show the page again: the problems of an
+`InvalidAnswerError` only at the inputs of the form, and any other error as a text above the form. So an error about
+anything but the form's value, such as the reason, needs another error type.
+
 *Entries* are the raw text of a form's inputs (see ``schema_forms/entries.py``). An *answer link* in a notification lets
 a person answer one request without signing in; `Principal.request` is then that request's id.
 """
@@ -75,7 +79,7 @@ class Question:
         is_by_link: whether this person came by an answer link without signing in, which only lets them answer.
         is_submitted: whether the form holds what this person submitted, instead of its initial values.
         reason: the reason that this person submitted, if the page is shown again.
-        sheet: the dialog from which they submitted, if the page is shown again: ``approve``, ``reject`` or
+        sheet: the dialog that belongs to their submission, if the page is shown again: ``approve``, ``reject`` or
             ``delegate``.
         is_sheet_open: whether that dialog is still open. It is closed if the request has changed.
         outcome: a sentence with the request's result or this person's vote; empty while it waits for this person.
@@ -210,6 +214,7 @@ async def question_of(
         run = run or (await state.engine.get(request.run_id)).read()
     is_editable = request.kind == "approval" and request.schema_ is not None
     has_form = request.status == "open" and (request.kind == "input" or _is_skipped_with_value(request) or is_editable)
+    # A text such as "You and Ben approved this"; "" while the request is open and the user has not voted.
     outcome = receipt(request, state.principal.name)
     slot_or_denial = await voter_slot_or_denial(state, request)
     if isinstance(slot_or_denial, str):
@@ -236,6 +241,7 @@ async def question_of(
         sheet=sheet,
         is_sheet_open=is_sheet_open,
         outcome=outcome,
+        # "mine" is the view of the inbox in which to look for the next request.
         following=await next_of(state, "mine", request) if outcome else None,
         obstacles=await _obstacles_of(state, request),
     )
@@ -245,6 +251,7 @@ async def _obstacles_of(state: ScopedState, request: Request) -> Obstacles:
     """Return a request's obstacles; none for a user who came by an answer link, because they are about other users."""
     if state.principal.request is not None:
         return Obstacles()
+    # `strict` says whether people are barred from approving runs that they started.
     return await state.services.open_requests.obstacles(request, strict=state.principal.strict)
 
 
@@ -289,9 +296,11 @@ def payload_of(request: Request, principal: Principal, code: str = "") -> Markup
     # An approver has edited the payload. An object with these two keys is rendered as a comparison.
     if request.original is not None:
         value = {"before": request.original, "after": value}
+    # A viewer gets redacted data, and may not open files, because those cannot be redacted.
     can_open = not sees_redacted(principal)
     if value is None:
         return Markup("")
+    # `with_documents` replaces each file and link in the payload with an object that is rendered as a link.
     return render_payload(with_documents(value, request.id, can_open=can_open, code=code))
 
 
@@ -357,7 +366,7 @@ async def answer(state: ScopedState, request: Request, submitted: Mapping[str, s
     The decision is the button that was pressed:
 
     - ``approve`` or ``reject``: a vote. An approval includes any edits of the payload.
-    - ``respond``: the form's value answers an input. So does a form that was submitted without a button.
+    - ``respond``: the form's value answers an input. An empty decision does the same, but only for an input.
     - ``text``: the same, after the person has confirmed that a text that says no is meant as text (see `refusal_in`).
     - ``retry``, ``accept`` or ``skip``: the answer to an attention request.
 
@@ -372,6 +381,7 @@ async def answer(state: ScopedState, request: Request, submitted: Mapping[str, s
         InvalidAnswerError: the entries are not a valid answer.
         NotPermittedError, RequestError: the answer does not count; the error says why.
     """
+    # This checks only the role. `vote` and `respond` decide whether this person's answer counts.
     state.principal.check(permission_to_answer(request.kind))
     if needs_sign_in(state.principal, request):
         raise NotPermittedError(state.principal.name, "answer this request with a link", "sign in to answer it")
@@ -388,6 +398,7 @@ async def answer(state: ScopedState, request: Request, submitted: Mapping[str, s
             return await vote(state, request, approved=True, body=body)
         if decision == "reject":
             return await vote(state, request, approved=False, body=VoteBody(reason=reason, seen=seen_version))
+        # For these two decisions, the word itself is the answer.
         is_plain_decision = request.kind == "attention" and decision in ("retry", "accept")
         value = decision if is_plain_decision else _answer_value(request, decision, entries)
         return await respond(state, request, RespondBody(value=value, seen=seen_version))
@@ -401,6 +412,7 @@ async def delegate(state: ScopedState, request: Request, to: str, reason: str) -
     """
     state.principal.check(permission_to_answer(request.kind))
     with acting_as(state.principal):
+        # `hand_on` is the HTTP API's function for delegating.
         return await hand_on(state, request, DelegateBody(to=to.strip(), reason=reason.strip() or None))
 
 

@@ -28,7 +28,8 @@ class EarlierRun:
 
     Attributes:
         input: the run's arguments by name, with `HIDDEN` for secrets; `ABSENT` if there are none to copy.
-        is_large: whether the input is too large for a form, which then shows the workflow's defaults.
+        is_large: whether the input cannot be copied, because it is too large or its event is missing or has no data.
+            The form then shows the workflow's defaults.
         labels: the run's labels, except those that a schedule set.
     """
 
@@ -50,6 +51,7 @@ async def read_earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: s
         RunNotFoundError: the run does not exist.
         InvalidOptionError: the run belongs to another workflow.
     """
+    # `get` returns an `Update`, whose `read` returns the run's snapshot.
     run = (await state.engine.get(run_id)).read()
     if run.workflow != workflow.name:
         raise InvalidOptionError("from", f"run {run.id} is one of workflow {run.workflow!r}, not {workflow.name!r}")
@@ -57,10 +59,12 @@ async def read_earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: s
     if workflow.input_schema is None:
         return EarlierRun(run, labels=labels)
     schema = workflow.input_schema
-    # The input is in the first event of the run's current chapter. Read one event, after the event before it.
+    # The input is in the first event of the run's current chapter. `read_events` takes the number after which to begin,
+    # and a limit.
     events = await state.engine.read_events(run.id, run.chapter_event - 1, 1)
     if not events or not isinstance(events[0].data, dict) or events[0].large is not None:
         return EarlierRun(run, is_large=True, labels=labels)
+    # The form needs arguments by name, so a bare input such as ``7`` is wrapped as ``{"order": 7}``.
     return EarlierRun(run, _hide_redacted(as_named_fields_by_shape(events[0].data.get("input"), schema)), labels=labels)
 
 

@@ -48,6 +48,9 @@ class Headline:
 def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, now: datetime) -> Headline:
     """Return the headline of a run.
 
+    The first state that applies leads: damaged, ended, cancelling, paused, stuck, retrying, pending, waiting, working.
+    From cancelling on, except for a pending run, what the run waits for follows in `Headline.more`.
+
     Args:
         run: the run's current snapshot.
         requests: the run's open requests.
@@ -64,13 +67,17 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
     wait_sentences = (*_waiting_sentences(run, requests, now), *_limit_sentences(run, now))
     if run.cancelling:
         return _cancelling(run, wait_sentences, now)
+    # The pause of this run itself, as opposed to that of a child run.
     pause = own_pause(run)
     if pause is not None:
         return _paused(pause, timeline, wait_sentences, now)
+    # `stuck` is a text that says why the run does not continue. `is_pause` recognizes the text about a paused queue or
+    # workflow.
     if run.stuck:
         return Headline(
             "Waiting for a pause to end" if is_pause(run.stuck) else "This run is stuck", (run.stuck, *wait_sentences)
         )
+    # A step or an attempt has failed, and the run waits for the next try.
     if run.retrying is not None:
         failure_text = failed_try(run.retrying)
         next_try_text = next_try_of(run, now)
@@ -84,6 +91,7 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
 
 
 def _cancelling(run: RunSnapshot, wait_sentences: tuple[str, ...], now: datetime) -> Headline:
+    """Return the headline of a run that is being cancelled, with what its cleanup or rollback waits for."""
     details = (run.stuck, *wait_sentences) if run.stuck else wait_sentences
     if is_rolling_back(run) and run.retrying is not None:
         details += (f"Retrying, {next_try_of(run, now)}; {failed_try(run.retrying)}",)
@@ -92,6 +100,7 @@ def _cancelling(run: RunSnapshot, wait_sentences: tuple[str, ...], now: datetime
 
 
 def _pending(run: RunSnapshot, now: datetime) -> str:
+    """Return the headline of a run that has not begun: it waits for its start time, a slot or a worker."""
     if run.start_at is not None:
         return f"Starts {_time_until(run.start_at, now)}"
     # "place" is the stored name of a wait for a slot under a concurrency limit.
@@ -103,6 +112,7 @@ def _pending(run: RunSnapshot, now: datetime) -> str:
 def _working(run: RunSnapshot, timeline: Timeline, now: datetime) -> str:
     """Return the headline of a run in progress: between two attempts, executing steps, or sleeping."""
     last_attempt = timeline.attempts[-1] if timeline.attempts else None
+    # The run has not ended, so its last attempt has failed. The `name` of an attempt's span is its number.
     if last_attempt is not None and last_attempt.ended_at is not None:
         return f"Waiting for attempt {run.attempt + 1}; attempt {last_attempt.name} failed: {last_attempt.reason}"
     # Only the newest bars are searched, so that the cost does not grow with the length of the run.
@@ -119,6 +129,7 @@ def _working(run: RunSnapshot, timeline: Timeline, now: datetime) -> str:
 
 def _paused(pause: Waiting, timeline: Timeline, wait_sentences: tuple[str, ...], now: datetime) -> Headline:
     """Return the headline of a paused run. A pause is `settled` once the running steps have finished."""
+    # The `name` of a pause's span is who paused the run, and `pause.prompt` is the reason that they gave.
     by = f" by {timeline.pause.name}" if timeline.pause is not None and timeline.pause.name else ""
     state_text = "Paused" if pause.settled else "Pausing, requested"
     finishing = () if pause.settled else ("Running steps finish first, and nothing new starts.",)
@@ -182,4 +193,5 @@ def expiry_sentences(request: Request, now: datetime) -> tuple[str, ...]:
 
 
 def _time_until(moment: datetime, now: datetime) -> str:
+    """Return a text such as ``in 3 d``, or ``now`` for the past. `NEARLY` rounds just under three days up to three."""
     return f"in {rough(moment - now, NEARLY)}" if moment > now else "now"

@@ -1,7 +1,7 @@
 """Computes the rows of the Workers page: their order, each worker's code, and what uses its capacity. Pure.
 
 A *source version* is a digest of a workflow's code. Comparing source versions shows which workers run other code than
-the newest worker, for example during a deploy.
+the newest worker, for example during a deploy. A plain *version* is the one that a workflow's author declares.
 """
 
 from __future__ import annotations
@@ -34,17 +34,17 @@ class WorkerRow:
 
     @property
     def host(self) -> str:
-        """The name of the worker's machine."""
+        """The name of the worker's machine: the worker's name up to its last colon, or else the whole name."""
         return self.info.name.rpartition(":")[0] or self.info.name
 
     @property
     def is_running(self) -> bool:
-        """Whether the worker's process is alive."""
+        """Whether the worker's recorded status is ``alive``."""
         return self.info.status == "alive"
 
     @property
     def ended_at(self) -> datetime:
-        """When a worker that is not running ended. Until another worker notices, that is its last heartbeat."""
+        """When a worker that is not running ended; its last heartbeat if no end has been recorded yet."""
         return self.details.ended_at or self.info.seen_at
 
     @property
@@ -86,28 +86,30 @@ def short_digest(text: str) -> str:
 
 def worker_rows(workers: Sequence[tuple[WorkerInfo, WorkerDetails]]) -> list[WorkerRow]:
     """Return a row for each worker, in the same order. `workers` must be sorted newest first."""
-    newest_version_by_workflow: dict[str, str] = {}
+    newest_source_by_workflow: dict[str, str] = {}
     for info, details in workers:
         if info.status == "alive":
             for name, definition in details.definition_by_workflow.items():
-                newest_version_by_workflow.setdefault(name, definition.source_version)
+                newest_source_by_workflow.setdefault(name, definition.source_version)
     return [
-        WorkerRow(info, details, _workflows_with_other_code(info, details, newest_version_by_workflow))
+        WorkerRow(info, details, _workflows_with_other_code(info, details, newest_source_by_workflow))
         for info, details in workers
     ]
 
 
 def _workflows_with_other_code(
-    info: WorkerInfo, details: WorkerDetails, newest_version_by_workflow: Mapping[str, str]
+    info: WorkerInfo, details: WorkerDetails, newest_source_by_workflow: Mapping[str, str]
 ) -> tuple[str, ...]:
+    """Return the workflows whose source version on a running worker differs from that on the newest worker."""
     if info.status != "alive":
         return ()
     definitions = sorted(details.definition_by_workflow.items())
     return tuple(
-        name for name, definition in definitions if definition.source_version != newest_version_by_workflow[name]
+        name for name, definition in definitions if definition.source_version != newest_source_by_workflow[name]
     )
 
 
 def by_urgency(rows: Sequence[WorkerRow]) -> list[WorkerRow]:
     """Sort workers: first those with a problem, then those that are not running, then the rest, each by name."""
+    # False sorts before True.
     return sorted(rows, key=lambda row: (row.info.problem is None, row.is_running, row.info.name))
