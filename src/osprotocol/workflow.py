@@ -387,8 +387,8 @@ class Workflow(Generic[P, R]):
     def _make_parameters(self, inputs: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
         from osprotocol._definition.parameters import Parameters
 
-        defaults = {item.name: item.default for item in inputs if item.default is not item.empty}
-        return Parameters(self.name, types, defaults, sum(item.kind is item.POSITIONAL_ONLY for item in inputs))
+        defaults = {param.name: param.default for param in inputs if param.default is not param.empty}
+        return Parameters(self.name, types, defaults, sum(param.kind is param.POSITIONAL_ONLY for param in inputs))
 
     @functools.cached_property
     def output(self) -> Codec[Any]:

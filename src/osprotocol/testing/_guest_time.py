@@ -84,6 +84,7 @@ class _GuestTimer:
     # The methods below execute on the fixture's loop.
 
     def _arm(self) -> None:
+        """Set a virtual timer that calls back, and a real timer that moves the clock to the virtual one."""
         self._virtual_timer = self._clock.call_at(self._when, lambda: post(self._loop, self._fire))
         self._real_timer = self._clock.fixture_engine.loop.call_later(self._duration_s, self._advance_clock_if_due)
 

@@ -278,7 +278,7 @@ class Trial:
         self.engine.writer.put(self._last_operation)
 
     def _before_commit(self, original_hook: Callable[[Transaction], None], transaction: Transaction) -> None:
-        """Call the store's original hook `original_hook`, then record this commit's crash points, or crash if it is planned.
+        """Call the store's `original_hook`, then record this commit's crash points, or crash if it is planned.
 
         Raises:
             EngineClosedError: the process has crashed, so the transaction is not committed.

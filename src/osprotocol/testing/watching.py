@@ -5,8 +5,8 @@ ones, and they write to the trial's `Notes`, which `verification.py` then compar
 each step's function, to record every try and to call the user's stand-in, if there is one.
 
 A `Spot` is a run's name and a position, and is equal in every trial. A *place* is a ``file:line`` in the user's code.
-`Leaves` is a value flattened for comparison (`leaves.py`). A *stand-in* is a function that the test supplies in place of
-a step. `Notes` has nothing to do with the notes of type metadata.
+`Leaves` is a value flattened for comparison (`leaves.py`). A *stand-in* is the test's replacement for a
+step. `Notes` has nothing to do with the notes of type metadata.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The server stores nothing. The state is in a short-lived cookie, so only the browser that began a sign-in can complete
 it. `console/pages/sso.py` calls `FlowCookies.begin` and `FlowCookies.store` when it redirects to the provider, and
-`FlowCookies.find` and `FlowCookies.end` when the browser returns. That file and the cookie's name call a flow a *visit*.
+`FlowCookies.find` and `FlowCookies.end` when the browser returns. There, a flow is called a *visit*.
 """
 
 from __future__ import annotations
