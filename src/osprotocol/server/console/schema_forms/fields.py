@@ -3,6 +3,7 @@
 A `Form` is a tree of `Field` objects, one for each `Shape` (see ``shapes.py``) and for each row of a list. *Entries*
 are the raw text of HTML inputs, by input name; ``entries.py`` explains the names, such as ``v/tags#row``. Each field
 has both its initial and its current entries, so that ``parsing.py`` can detect which fields the user changed.
+Attributes named ``inputs`` hold the entries of one field, without those of its nested fields.
 
 A route builds the form twice with the same initial value: without entries to render it with ``_form.html``, and with
 the submitted entries to parse it or show it again.
@@ -66,7 +67,7 @@ class Field:
 
     @property
     def typed(self) -> list[str]:
-        """The current values of the field's input. Only a set of checkboxes has several."""
+        """The texts that the field's input currently holds. Only a set of checkboxes has several."""
         return self.inputs.get(self.name, [])
 
     @property
@@ -86,7 +87,11 @@ class Field:
 
     @property
     def keeps_secret(self) -> bool:
-        """Whether the field is a password that keeps its initial value when left empty."""
+        """Whether the field is a password that keeps its initial value when left empty.
+
+        That is so if the form knows the value, or if the value is a hidden default, which applies when the field is
+        omitted.
+        """
         return self.kind == "password" and (
             isinstance(self.initial_value, str) or (self.initial_value is HIDDEN and self.is_default)
         )
@@ -122,6 +127,7 @@ class Field:
     @property
     def can_add(self) -> bool:
         """Whether a row can be added to this list."""
+        # Only a list has an `item`. A row of the kind "kept" has no control, so a new row could not be filled in.
         if self.shape.item is None or self.shape.item.kind == "kept":
             return False
         return len(self.fields) < (MAX_ROWS if self.shape.max_items is None else self.shape.max_items)
@@ -163,6 +169,7 @@ class Form:
         self._fields: list[Field] = []
         """All fields of the tree, with each parent before its children."""
         shape = schema if isinstance(schema, Shape) else shape_of(schema, label)
+        # If the form would be too large to submit, `fit_to_size_limit` removes the controls of its largest fields.
         self.root = self._add_field(fit_to_size_limit(shape, initial), initial, ROOT, "$")
         self.problems = [self._shown_problem(path, message) for path, message in problems]
         for invalid, message in self.problems:
@@ -187,6 +194,7 @@ class Form:
         if shape.kind == "password" and initial == _SECRET_MASK:
             initial = HIDDEN
         label = f"{shape.label}{row_number}"
+        # Switch to another control if this one cannot show the value, such as to JSON for a value of the wrong type.
         shape = fit_to_value(shape, initial)
         initial_inputs = self._initial_inputs(shape, initial, name)
         new_field = Field(
@@ -260,30 +268,34 @@ class Form:
     def edited(self, edit: str) -> Entries | None:
         """Return the entries with one row added or removed; None if `edit` is not a valid edit of a list.
 
+        The buttons that add and remove rows submit the form. The route calls this first and, unless it gets None, shows
+        the form again with the returned entries. This form is not changed.
+
         Args:
-            edit: the pressed button's value: ``add:NAME`` for a list, or ``remove:NAME`` for a row.
+            edit: the pressed button's value, such as ``add:v/tags`` for a list, or ``remove:v/tags/2`` for a row.
         """
         action, _, name = edit.partition(":")
-        row = ""
+        edited_row_id = ""
         if action == "remove":
-            name, _, row = name.rpartition("/")
+            name, _, edited_row_id = name.rpartition("/")
         list_field = next((field for field in self._fields if field.name == name), None)
         if list_field is None or list_field.shape.item is None:
             return None
-        rows = rows_of(list_field.inputs, name)
-        if action == "remove" and row in rows:
-            return {**self.entries, f"{name}#row": [row_id for row_id in rows if row_id != row]}
-        if action != "add" or len(rows) >= MAX_ROWS:
+        row_ids = rows_of(list_field.inputs, name)
+        if action == "remove" and edited_row_id in row_ids:
+            return {**self.entries, f"{name}#row": [row_id for row_id in row_ids if row_id != edited_row_id]}
+        if action != "add" or len(row_ids) >= MAX_ROWS:
             return None
         # Never reuse a removed row's number: the new row would inherit its value.
-        used_ids = (*rows, *rows_of(list_field.initial_inputs, name))
-        row = str(max(map(int, used_ids), default=-1) + 1)
+        used_ids = (*row_ids, *rows_of(list_field.initial_inputs, name))
+        edited_row_id = str(max(map(int, used_ids), default=-1) + 1)
         # Build the new row as a form of its own to get its defaults, then move its input names below the list's.
         new_row_entries = Form(list_field.shape.item, mark=self.mark).entries
         renamed_entries = {
-            child_name(name, row) + key.removeprefix(ROOT): texts for key, texts in new_row_entries.items()
+            child_name(name, edited_row_id) + input_name.removeprefix(ROOT): texts
+            for input_name, texts in new_row_entries.items()
         }
-        return {**self.entries, **renamed_entries, f"{name}#row": [*rows, row]}
+        return {**self.entries, **renamed_entries, f"{name}#row": [*row_ids, edited_row_id]}
 
     def _shown_problem(self, path: str, message: str) -> tuple[Field, str]:
         """Return the field that displays a problem, and the message to show.

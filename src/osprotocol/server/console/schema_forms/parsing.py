@@ -78,6 +78,7 @@ def parse_form(form: Form, *, is_typed: bool = False) -> ParsedForm:
         return ParsedForm(ABSENT, tuple(problems) or (("$", "is required"),))
     # A field that could not be parsed is missing from the value. Do not report it again as violating the schema.
     reported_paths = tuple(path for path, _ in problems)
+    # `Strictness.TYPE` allows the conversions that pydantic makes later.
     schema_problems = [
         (path, message)
         for path, message in problems_in(value, form.schema, Strictness.TYPE)
@@ -104,6 +105,7 @@ def _normalized(field: Field, texts: list[str]) -> list[str]:
     texts = [_LINE_BREAK.sub("\n", text).replace("\0", "\ufffd") for text in texts if text]
     if field.kind in ("time", "moment"):
         return [_ZERO_SECONDS.sub("", text) for text in texts]
+    # For a choice, the order of the checked options does not matter.
     return sorted(set(texts)) if field.shape.options else texts
 
 
@@ -116,6 +118,13 @@ class _Parser:
 
     def value_of(self, field: Field, *, parent_is_prefilled: bool = False) -> Any:
         """Return a field's value; `ABSENT` if the field is omitted, or is invalid and was added to `problems`.
+
+        The first case that applies decides:
+
+        1. Untouched, optional and showing its own default: omitted if `parent_is_prefilled` or `_omits_default`.
+        2. Untouched, with an initial value that has no hidden secret: that very value.
+        3. Empty: see `_empty_value`.
+        4. Otherwise its nested fields, or its text, are parsed.
 
         Args:
             field: the field to parse.
@@ -139,6 +148,7 @@ class _Parser:
         try:
             return _parse_leaf(field, self._mark)
         except InvalidValueError as error:
+            # Report the first problem, under this field's path.
             _, message = error.problems[0]
             self.problems.append((field.path, message))
         except (ValueError, LimitExceededError) as error:
@@ -153,6 +163,7 @@ class _Parser:
         if field.initial_value is ABSENT or field.initial_value is HIDDEN:
             return True
         is_inexact = self._is_typed and field.kind in _LOSSY_KINDS
+        # A group or list is omitted as a whole if any of its parts must be.
         return is_inexact or any(self._omits_default(part) for part in field.fields if part.initial_value is not None)
 
     def _group_value(self, field: Field) -> dict[str, Any]:
@@ -161,6 +172,7 @@ class _Parser:
         initial = field.initial_value if is_prefilled else {}
         value = {key: part for key, part in initial.items() if not has_hidden(part)}
         for name, child_field in zip(field.shape.fields, field.fields, strict=True):
+            # Keep the spelling of the initial value, which may use an alias of the field's name.
             key = field.shape.key_in(initial, name)
             value[key] = self._nested_value(
                 child_field, "is required" if child_field.shape.required else "", parent_is_prefilled=is_prefilled
@@ -200,6 +212,7 @@ def _parse_leaf(field: Field, mark: DecimalMark) -> Any:
     shape, text = field.shape, field.value.strip()
     match shape.kind:
         case "text" if shape.is_duration:
+            # Convert "1h 30m" to ISO 8601. Text that is not understood is passed on unchanged.
             return iso_duration(text) or text
         case "text" | "area" | "password":
             return _LINE_BREAK.sub("\n", field.value)
@@ -229,6 +242,7 @@ def _selected_options(field: Field) -> Any:
 
     In a list, the options of the initial value keep their order, and newly checked options follow.
     """
+    # An option's value is JSON text. The sizes below differ if the browser has sent a value that is not an option.
     chosen = [value for value, _ in field.shape.options if value in field.typed]
     is_single_choice = field.kind != "checkboxes"
     if len(set(chosen)) != len(set(field.typed)):
@@ -258,6 +272,7 @@ def _parse_decimal(raw_text: str, shape: Shape, mark: DecimalMark) -> Any:
     try:
         text = parse_number(raw_text, mark)
     except ValueError as error:
+        # An ambiguous number such as "1,250" is still meant as a number, so the user must retype it.
         if shape.takes_text and not isinstance(error, AmbiguousError):
             return raw_text
         raise
@@ -273,19 +288,20 @@ def _parse_decimal(raw_text: str, shape: Shape, mark: DecimalMark) -> Any:
 
 def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
     """Check a decimal's text against the number's limits, which the JSON Schema does not apply to text."""
-    digits = limits.get(DECIMAL)
-    rules: Any = {
+    # `DECIMAL` is osprotocol's own schema keyword, which holds a Decimal's limits on digits.
+    digit_limits = limits.get(DECIMAL)
+    constraints: Any = {
         constraint: Decimal(str(limits[name]).removesuffix(".0"))
         for name, constraint in _CONSTRAINT_BY_BOUND.items()
         if name in limits
     }
-    rules |= {
-        constraint: digits[name]
+    constraints |= {
+        constraint: digit_limits[name]
         for name, constraint in _CONSTRAINT_BY_DIGIT_LIMIT.items()
-        if isinstance(digits, dict) and name in digits
+        if isinstance(digit_limits, dict) and name in digit_limits
     }
     try:
-        SchemaValidator({"type": "decimal", **rules}).validate_python(text)
+        SchemaValidator({"type": "decimal", **constraints}).validate_python(text)
     except ValidationError as error:
         raise ValueError(re.sub(r"^(Decimal input|Input) should", "must", error.errors()[0]["msg"])) from None
     except (SchemaError, ArithmeticError):
@@ -294,10 +310,10 @@ def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
 
 def _parse_moment(field: Field, mark: DecimalMark) -> str:
     """Parse a date-time. If only the zone changed, keep the fraction of a second, which the picker does not show."""
-    local = field.value
+    local_text = field.value
     initial_match = MOMENT.fullmatch(field.initial_value) if isinstance(field.initial_value, str) else None
-    initial_local = first_of(field.initial_inputs, field.name)
-    if initial_match is not None and _normalized(field, [local]) == _normalized(field, [initial_local]):
+    initial_local_text = first_of(field.initial_inputs, field.name)
+    if initial_match is not None and _normalized(field, [local_text]) == _normalized(field, [initial_local_text]):
         date, time, fraction, _offset = initial_match.groups(default="")
-        local = f"{date}T{time}{fraction}"
-    return parse_datetime(local, mark, field.zone)
+        local_text = f"{date}T{time}{fraction}"
+    return parse_datetime(local_text, mark, field.zone)

@@ -4,6 +4,9 @@ The result is a tree of *shapes*. A `Shape` describes one field (its control, la
 ``fields.py`` adds the values. The schemas that pydantic writes get specific controls. Anything else becomes a text box
 for JSON, so a form exists for every schema.
 
+`shape_of` calls `_shape` for the root. That tries `_choice_shape` and then `_shape_by_type`, which calls `_shape` again
+for the properties of an object and the items of a list. Each takes a plain JSON shape, and returns a refined copy.
+
 A schema is *resolved* once its ``$ref`` and "X or null" are unwrapped. `CONVERTED`, `DECIMAL` and `OTHER_NAMES` are
 keywords that osprotocol adds to schemas; see ``_values/schemas/reader.py``. A new kind of control must also be handled
 in ``prefill.py``, ``entries.py``, ``parsing.py`` and the template ``_form.html``.
@@ -154,6 +157,7 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, refe
         return replace(shape, hints=JSON_HINTS)
     has_default = isinstance(shape.default, str | int | float) and shape.default != ""
     if has_default and shape.kind in _ONE_LINE_KINDS and not required and not nullable:
+        # `unambiguous` rewrites a number such as 1.250 so that it reads the same with either decimal mark.
         default = unambiguous(str(shape.default)) if shape.kind in ("number", "decimal") else shape.default
         return replace(shape, hints=(*shape.hints, f"Default: {default}"))
     return shape
@@ -162,6 +166,8 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, refe
 def _label_of(declared: Schema, resolved: Schema, name: str, *, is_root: bool) -> str:
     """Return a field's label. `declared` is its schema as written, and `resolved` the same after following ``$ref``."""
     title = str(declared.get("title") or "")
+    # Pydantic gives every field a title made from its name, such as "Release Date". Only a title that the author chose
+    # is used; `humanized` writes "Release date".
     title_by_pydantic = name.title().replace("_", " ").strip()
     if title and title != title_by_pydantic:
         return title
@@ -172,7 +178,10 @@ def _label_of(declared: Schema, resolved: Schema, name: str, *, is_root: bool) -
 
 
 def _choice_shape(resolved: Schema, shape: Shape) -> Shape | None:
-    """Return the shape of a choice if the schema allows only certain values; otherwise None."""
+    """Return the shape of a choice if the schema allows only certain values; otherwise None.
+
+    The values come from ``const``, from ``enum``, or from a union of constants, whose titles become the labels.
+    """
     variants = resolved.get("oneOf") or resolved.get("anyOf") or []
     values = resolved.get("enum")
     options: list[tuple[Any, str]] = []
@@ -219,6 +228,7 @@ def _shape_by_type(resolved: Schema, shape: Shape, root: Schema, name: str, refe
             return replace(shape, kind="radios", options=_YES_OR_NO)
         case "array" if isinstance(resolved.get("items"), Mapping) and not resolved.get("prefixItems"):
             return _list_shape(resolved, shape, root, name, references)
+        # An object with the key `FILE` is an attached file.
         case "object" if FILE in (resolved.get("properties") or ()):
             return replace(shape, kind="kept", hints=FILE_HINTS)
         case "object" if isinstance(resolved.get("properties"), Mapping):
@@ -252,6 +262,7 @@ def _numeric_shape(variants: Sequence[Any], shape: Shape) -> Shape:
     if has_other_text_rules:
         return shape
     number = by_type["number"]
+    # A real Decimal is recognized by osprotocol's own keyword, or by a pattern for its text.
     is_decimal = DECIMAL in number or "pattern" in by_type["string"]
     hints = ("A decimal number" if is_decimal else "A number, or text", *_number_hints(number))
     return replace(shape, kind="decimal", hints=hints, limits=number, takes_text=not is_decimal)
@@ -310,7 +321,10 @@ def singular(name: str) -> str:
 
 
 def _number_hints(resolved: Schema, noun: str = "") -> tuple[str, ...]:
-    """Return a number's constraints as one hint; none if any number is valid."""
+    """Return a number's constraints as one hint, such as ``A whole number from 1 to 5``.
+
+    `noun` begins the hint. Without a noun and without bounds, the result is empty.
+    """
     bound_by_keyword = {key: _number_text(resolved[key]) for key, _ in _BOUND_HINTS if resolved.get(key) is not None}
     if "minimum" in bound_by_keyword and "maximum" in bound_by_keyword:
         noun = f"{noun} from {bound_by_keyword.pop('minimum')} to {bound_by_keyword.pop('maximum')}".lstrip()
@@ -320,6 +334,7 @@ def _number_hints(resolved: Schema, noun: str = "") -> tuple[str, ...]:
 
 
 def _number_text(value: Any) -> str:
+    """Format a bound for a hint, without a trailing ``.0``, and so that it reads the same with either decimal mark."""
     if isinstance(value, float) and value.is_integer() and abs(value) < 1e15:
         value = int(value)
     return unambiguous(f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _option_label(value))

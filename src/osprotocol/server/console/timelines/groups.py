@@ -4,6 +4,9 @@ A `Bar` (see ``timeline.py``) is one operation or request of the run. Many bars 
 `Group`, and a long timeline shows only its newest *entries*, which are single bars and groups. *Urgent* bars, which
 have failed or await a person, stay visible in both cases, up to a limit. A bar is *superseded* if a later attempt of
 the run repeats it. ``waterfall.py`` calls `entries` and lays out the result.
+
+The bars of a group are its *members*. `Bar.state` is a run status, such as ``failed`` or ``awaiting``. `Bar.run` is
+the run that an operation has started, such as a child run, and None for other bars.
 """
 
 from __future__ import annotations
@@ -108,10 +111,12 @@ def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], 
     if view.only == "all":
         all_entries += bars
     else:
-        bars_by_name: dict[tuple[str, str, str, bool], list[Bar]] = {}
+        bars_by_branch_and_name: dict[tuple[str, str, str, bool], list[Bar]] = {}
         for bar in bars:
-            bars_by_name.setdefault((_branch_key(bar.position), bar.kind, bar.name, bar.is_undo), []).append(bar)
-        for members in bars_by_name.values():
+            bars_by_branch_and_name.setdefault((_branch_key(bar.position), bar.kind, bar.name, bar.is_undo), []).append(
+                bar
+            )
+        for members in bars_by_branch_and_name.values():
             all_entries += members if len(members) <= MAX_UNGROUPED else [_group(members, view)]
         all_entries.sort(key=_started_at)
     default_limit = MAX_ROWS if view.only == "all" else DEFAULT_ENTRIES
@@ -141,11 +146,13 @@ def _item_captions(bars: Sequence[Bar]) -> dict[Bar, str]:
     # repeats, which gets another branch.
     if any(bar.position is None or host_of(bar.position) or bar.is_superseded or bar.is_undo for bar in bars):
         return {}
+    # For example, ``3.1.2.1.1`` and ``3.2.2.1.1`` have the branch numbers (1, 1) and (2, 1). Only the first level
+    # varies, so the bars are the items 0 and 1.
     branch_numbers = [numbers_of(bar.position or "")[1::2] for bar in bars]
     varying_levels = [level for level in zip(*branch_numbers, strict=False) if len(set(level)) > 1]
     if len(varying_levels) != 1:
         return {}
-    # Branches count from 1, and the indexes of items from 0.
+    # Branches count from 1, and the indexes of items from 0. The empty dict means that no arguments are shown.
     return {bar: item_text([branch - 1], {}) for bar, branch in zip(bars, varying_levels[0], strict=True)}
 
 
@@ -154,7 +161,11 @@ def _started_at(entry: Bar | Group) -> datetime:
 
 
 def _group(bars: list[Bar], view: ViewOptions) -> Group:
-    """Collapse bars into a group. It is expanded if the user requested that, or if the selected bar would be hidden."""
+    """Collapse bars into a group, and choose the members that get a row.
+
+    A collapsed group shows its first urgent members. An expanded group shows `DEFAULT_GROUP_ROWS` more members, or as
+    many as the user requested. It is expanded if the user requested that, or if the selected bar would be hidden.
+    """
     urgent, others = _split_by_urgency(bars)
     shown, selected = urgent[:DEFAULT_GROUP_ROWS], view.selected
     # Child runs with titles get a few rows even when collapsed, because titles say more than the workflow's name.
@@ -177,6 +188,7 @@ def _group(bars: list[Bar], view: ViewOptions) -> Group:
 def _split_by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
     """Split the members into urgent ones and others. Among the others, running and then pending runs come first."""
     urgent = [bar for bar in bars if bar.state in _URGENT]
+    # Both sorts are stable, so equal members stay in start order.
     urgent.sort(key=lambda bar: bar.is_superseded)
     others = [bar for bar in bars if bar.state not in _URGENT]
     others.sort(key=lambda bar: _RANK_BY_STATE.get(bar.state, 0) if bar.run else 0)
@@ -186,7 +198,7 @@ def _split_by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
 def _keep_newest(all_entries: list[Bar | Group], limit: int, view: ViewOptions) -> tuple[list[Bar | Group], int]:
     """Return the last `limit` entries, preceded by earlier ones that must stay visible, and the number omitted.
 
-    Those are the selected bar, expanded groups, and the last `DEFAULT_GROUP_ROWS` urgent entries.
+    The entries that must stay are the selected bar, expanded groups, and the last `DEFAULT_GROUP_ROWS` urgent entries.
     """
     earlier = all_entries[:-limit]
     urgent = [entry for entry in earlier if _is_urgent(entry)]

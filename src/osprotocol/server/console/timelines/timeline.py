@@ -4,10 +4,15 @@
 `Span` objects. `cache.py` and `recent.py` feed it events, and `waterfall.py` lays out the result as a chart.
 `time_breakdown` sums up where the run's time went.
 
-A retry lists positions in its event. A *forgotten* operation executes again, so its bar is *superseded* and the
-repetition gets a new bar. An *offered* result may be reused, and then keeps its bar. In this file, an *attempt* is
-always one of the whole run, and a *try* is one execution of a step. A *limit* is a concurrency or rate limit
-for which a step waits in a queue. The event types are listed in ``protocol/events.py``.
+In this file, an *attempt* is always one of the whole run, and a *try* is one execution of a step. A *limit* is a
+concurrency or rate limit for which a step waits in a queue. The event types are listed in ``protocol/events.py``. An
+event's `key` is the position of its operation, and an `EventHead` is an event without its possibly large values.
+
+Each position has at most one *current* bar of an operation, which later events update. The event of a retry lists
+positions in two ways:
+
+- ``forgotten``: the operation executes again. Its bar is *superseded*, and the repetition gets a new bar.
+- ``offered``: the result may be reused. The bar is *set aside*, and becomes current again if the result is reused.
 """
 
 from __future__ import annotations
@@ -319,8 +324,10 @@ class Timeline:
         """Update the statuses, attempts, pauses and bars for one event, apart from limit waits and undos."""
         self.latest_at = event.at
         if event.status is not None:
+            # The event reports the status that the run has entered.
             self._enter_status(event.status.value, event.at)
         data: dict[str, Any] = event.data if isinstance(event.data, dict) else {}
+        # After these events, such as a new claim or the end of the run, no earlier try of a step is still running.
         if event.type in STEPS_OVER:
             self._abandon_running_steps(event.at)
         match event.type:
@@ -365,13 +372,13 @@ class Timeline:
 
     def _apply_limit_waits(self, event: Event | EventHead) -> None:
         """Begin or end a step's wait for its limit. A step that waits has a bar before its first try."""
-        key = event.key or ""
-        bar = self._current_bars.get(key)
+        position = event.key or ""
+        bar = self._current_bars.get(position)
         if bar is not None and bar.limit_waits and event.type in _LIMIT_WAIT_END_EVENTS:
             _end_limit_wait(bar, event.at)
         if event.type == STEP_QUEUED:
             data = event.data if isinstance(event.data, dict) else {}
-            bar = bar or self._add_operation_bar(key, "step", event.name or "step", event.at)
+            bar = bar or self._add_operation_bar(position, "step", event.name or "step", event.at)
             # Reopen the bar, which was marked as abandoned if the step's worker died during a try.
             _reopen(bar)
             bar.last_try_at = None
@@ -381,14 +388,17 @@ class Timeline:
         """Add a bar for each skipped undo, and mark the bars of a block that has rolled back."""
         position = event.key or ""
         data = event.data if isinstance(event.data, dict) else {}
+        # `UndoTracker` must see every event, to follow the rollbacks. It returns the undos that this event skips.
         for undo in self._undos.read(event.number, event.type, position, event.name or "", data):
             bar = self._add_operation_bar(undo.position, "step", undo.name, event.at)
             bar.is_undo = True
             bar.ended_at, bar.outcome = event.at, "skipped"
+        # A saga's block begins.
         if event.type == STARTED:
             self._bars_by_block[position] = []
         # If a person has skipped an undo, the block's steps do not count as rolled back.
         elif event.type == ROLLED_BACK and not data.get("skipped"):
+            # This event is recorded inside the block, and `group_of` returns the block's position.
             for bar in self._bars_by_block.pop(group_of(position), ()):
                 bar.is_rolled_back = not bar.is_undo
 
@@ -397,6 +407,7 @@ class Timeline:
         bar.is_undo = self._undos.is_undo(position)
         if not self._bars_by_block:
             return
+        # These are the positions of all enclosing operations, such as a map or a saga's block.
         for group in groups_around(position):
             if group in self._bars_by_block:
                 self._bars_by_block[group].append(bar)
@@ -443,8 +454,8 @@ class Timeline:
         if self.attempts:
             self.attempts[-1].ended_at, self.attempts[-1].reason = at, _error_text(data)
         # Steps that wait for a limit leave their queues at a retry, so their bars are superseded too.
-        queued = [key for key, bar in self._current_bars.items() if bar.is_queued]
-        self._supersede(at, {**data, "forgotten": [*data.get("forgotten", ()), *queued]})
+        queued_positions = [position for position, bar in self._current_bars.items() if bar.is_queued]
+        self._supersede(at, {**data, "forgotten": [*data.get("forgotten", ()), *queued_positions]})
 
     def _supersede(self, at: datetime, data: dict[str, Any]) -> None:
         """End the bars of the operations that a retry executes again."""
@@ -485,15 +496,16 @@ class Timeline:
     def _apply_running_steps(self, event: Event | EventHead, data: dict[str, Any]) -> None:
         """Apply a ``steps.running`` event, which lists the long-running steps with their try and progress."""
         for step in data.get("steps", ()):
-            key, progress = str(step["key"]), step.get("progress")
-            bar = self._current_bars.get(key)
+            position, progress = str(step["key"]), step.get("progress")
+            bar = self._current_bars.get(position)
             if bar is None:
-                bar = self._add_operation_bar(key, "step", step["name"], self._started_at(event, step))
+                bar = self._add_operation_bar(position, "step", step["name"], self._started_at(event, step))
+            # In the data of step events, "attempt" and "attempts" count the step's tries.
             bar.tries = int(step["attempt"])
             _reopen(bar)
             bar.progress = None if progress is None else ExecutionProgress(**progress)
             bar.title = step.get("title")
-            self.running_steps[key] = bar
+            self.running_steps[position] = bar
             # A step runs without having been woken if a deploy has removed its limit.
             if bar.is_queued:
                 _end_limit_wait(bar, self._started_at(event, step))
@@ -519,12 +531,15 @@ class Timeline:
         if phase in ("retrying", "failed"):
             bar.arguments = data.get("arguments", bar.arguments)
         if phase == "failed":
+            # `items_in` returns the texts that name the failed items of a fan-out.
             bar.item = "".join(items_in(data.get("details")))
         if phase == "retrying":
             bar.failures.append(FailedTry(event.at, _error_text(data.get("error") or {})))
             bar.tries += 1
         if event.type in _END_EVENTS:
             bar.ended_at, bar.last_try_at = event.at, started_at
+            # ``child.completed`` is also the event of a child that failed or was cancelled, so its status is the
+            # outcome.
             bar.outcome = str(data.get("status") or phase) if kind == "child" else phase
         if phase == "failed":
             bar.tries = int(data.get("attempts", bar.tries))
@@ -607,6 +622,7 @@ def time_breakdown(timeline: Timeline, now: datetime) -> TimeBreakdown:
                 overlap_end = min(span.ended_at or now, pause.ended_at or now)
                 paused_by_status[span.name] += max(zero, overlap_end - overlap_start)
     until = timeline.ended_at or now
+    # Pair the end of each attempt with the start of the next. The last attempt is paired with `until`.
     next_starts = [*(attempt.started_at for attempt in timeline.attempts[1:]), until]
     attempt_ends = [attempt.ended_at for attempt in timeline.attempts]
     # The run stays in progress between a failed attempt and the next, so these delays are subtracted from `active`.
@@ -616,6 +632,7 @@ def time_breakdown(timeline: Timeline, now: datetime) -> TimeBreakdown:
     return TimeBreakdown(
         active=max(zero, time_by_status["in-progress"] - delays),
         waiting=time_by_status["awaiting"] - paused_by_status["awaiting"],
+        # A pause while the run is still in progress counts as active time.
         paused=paused_by_status["awaiting"] + paused_by_status["pending"],
         queued=time_by_status["pending"] - paused_by_status["pending"],
         between=delays,

@@ -6,6 +6,10 @@ pause (see `timeline.py`). `groups.py` chooses which bars get a row, and which f
 
 Hours of waiting would leave no space for seconds of work, so long idle intervals can be *folded*: each gets a fixed
 width, and a mark that shows where time is cut out.
+
+A `Piece` is a shape in one row, or a *band* behind all rows. `Row.ticks` mark failures, whereas a `Tick` is a label on
+the time axis. A *limit* is a concurrency or rate limit for which a step waits. A *position* here is always horizontal,
+never a place in the journal.
 """
 
 from __future__ import annotations
@@ -187,6 +191,7 @@ def _busy_intervals(bar: Bar, ended_at: datetime) -> list[_Interval]:
     """
     if bar.kind != "step":
         return [_instant(bar.started_at), _instant(ended_at)]
+    # A step that still waits for its limit has neither time, and so is busy only for an instant.
     last_try = _Interval(bar.last_try_at or bar.work_started_at or ended_at, ended_at)
     return [last_try, *(_instant(failed.at) for failed in bar.failures)]
 
@@ -232,8 +237,10 @@ def waterfall(
             that are drawn as wide as minutes look like long work.
     """
     created_at = timeline.created_at or now
+    # The right edge. It includes the last event, and is after the start, so that the chart never has zero length.
     until = max(timeline.ended_at or now, timeline.latest_at or created_at, created_at + timedelta(milliseconds=1))
     bars = timeline.rows()
+    # `shown` has the bars and groups that get a row, and `hidden` is the number of earlier ones that are omitted.
     shown, hidden = entries(bars, view or ViewOptions())
     start = created_at
     # If earlier rows are omitted, start the axis at the first displayed row, so that the rest fill the width.
@@ -267,13 +274,22 @@ def waterfall(
 
 
 def _style(bar: Bar) -> str:
+    """Return the `Piece.style` of a bar's main rectangle."""
     if bar.is_request:
         return "wait"
     return bar.kind if bar.kind in ("sleep", "child") else "work"
 
 
 def _row(bar: Bar, scale: Scale) -> Row:
-    """Return a bar's row. A retried step has a delay line up to its last try, and a tick for each failure."""
+    """Return a bar's row.
+
+    - A child run whose state is known: a delay line while it was queued, then a rectangle.
+    - A step that has waited for a limit: a delay line, then a rectangle for its last try.
+    - A retried step: a delay line up to its last try, which gets a rectangle once the step has ended.
+    - Anything else: one rectangle.
+
+    A step also gets a tick for each failed try.
+    """
     style, state = _style(bar), bar.state
     if bar.kind == "child" and bar.run is not None:
         return Row(bar, _child_pieces(bar, bar.run.started_at, scale))
@@ -319,6 +335,7 @@ def _group_row(group: Group, scale: Scale, until: datetime) -> Row:
         style = "delay"
     intervals = _merged_intervals(group.bars, scale.gap, until)
     pieces = _limit_line(group.bars, scale, until)
+    # A group's pieces are always drawn as completed. The ticks show its failures.
     pieces += [scale.piece(started, ended, style, state="completed") for started, ended in intervals]
     failure_ticks = {scale.at(bar.ended_at) for bar in group.bars if bar.state == "failed" and bar.ended_at is not None}
     members = [_row(bar, scale) for bar in group.shown]
