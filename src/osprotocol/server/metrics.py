@@ -112,6 +112,7 @@ class Metrics:
         """
         now = statistics.at
         # A paused queue without any workflow has an entry with an empty workflow name.
+        # Each entry of `health.queues` describes one workflow in one queue.
         workflow_queues = [queue for queue in health.queues if queue.workflow]
         families = [
             _runs_gauge(statistics),
@@ -184,7 +185,10 @@ def _decision_waits_gauge(decisions: DecisionTimes) -> GaugeMetricFamily:
 
 
 def _incidents_gauge(health: HealthSnapshot) -> GaugeMetricFamily:
-    """Return the gauge of the current incidents. Each has a value of at least 1, even if it affects no run."""
+    """Return the gauge of how many things, such as runs, each current incident affects.
+
+    An incident has a value of at least 1, even if it affects nothing.
+    """
     family = GaugeMetricFamily(
         "osp_incidents", "What each incident affects, such as its runs.", labels=["kind", "subject", "severity"]
     )
@@ -248,6 +252,7 @@ def _limited_steps_gauge(queues: Sequence[QueueHealth]) -> GaugeMetricFamily:
     """
     family = GaugeMetricFamily("osp_steps_limited", "Steps that wait for a limit.", labels=["limit", "reason"])
     waiting = [steps for queue in queues for steps in queue.limited_steps]
+    # Begin with 0 for every pair of a limit and a reason. `Reason` is a `Literal`, and `get_args` lists its values.
     steps_by_labels = dict.fromkeys(product(sorted({steps.limit for steps in waiting}), get_args(Reason)), 0)
     for steps in waiting:
         steps_by_labels[steps.limit, steps.reason] += steps.steps
@@ -261,8 +266,8 @@ def _duration_histogram(
 ) -> HistogramMetricFamily:
     """Return the histogram of run durations, from the all-time counters in `durations`.
 
-    Every workflow has series that begin at 0, so that Prometheus's ``rate()`` sees its first run. The counts remain
-    after the runs are deleted.
+    It covers completed and failed runs (`OUTCOMES`), but not cancelled runs. Every workflow has series that begin at 0,
+    so that Prometheus's ``rate()`` sees its first run. The counts remain after the runs are deleted.
     """
     help_text = "Time from the start of a run's first attempt to its end."
     family = HistogramMetricFamily("osp_run_duration_seconds", help_text, labels=["workflow", "status"])
@@ -284,6 +289,7 @@ def _duration_histogram(
 def _schedule_gauges(
     schedules: Iterable[ScheduleInfo], skipping_since: Mapping[str, int], now: datetime
 ) -> list[GaugeMetricFamily]:
+    """Return the gauges of each schedule. A schedule whose ticks are all skipped is overdue since the first of them."""
     overdue, skipped, failing = (
         GaugeMetricFamily(name, text, labels=["schedule"])
         for name, text in (

@@ -68,10 +68,12 @@ class WorkflowScope:
         """Return a run without its references to runs of hidden workflows."""
         if not self._is_limited:
             return run
-        # `stuck` is a text that says why the run does not continue, and it may name other runs.
+        # `stuck` is a text that says why the run does not continue, and it may name other runs. `runs_named_in` returns
+        # their ids, and a replacement text that names no run.
         ids_in_stuck, anonymous_stuck = runs_named_in(run.stuck or "")
         referenced = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *ids_in_stuck}
         hidden_ids = {run_id for run_id in referenced if run_id is not None and await self._is_hidden(run_id)}
+        # `retrying` describes the failed try that is being retried, so it may quote a child's error too.
         error, retrying = self.without_child_errors((run.error, run.retrying))
         if not hidden_ids and error is run.error and retrying is run.retrying:
             return run
@@ -106,6 +108,7 @@ class WorkflowScope:
         """Return a step record without the name, result and error of a hidden run that it started."""
         if self._starts_hidden_run(step.name):
             return step.model_copy(update={"name": START_STEP + OTHER_WORKFLOW, "result": None, "error": None})
+        # The name of a child's record is the child's workflow.
         is_hidden_child = step.kind == "child" and not self._principal.sees(step.name)
         if not is_hidden_child:
             error = self.without_child_errors(step.error)
@@ -128,15 +131,26 @@ class WorkflowScope:
         return scrubbed
 
     def _scrub(self, value: Any) -> Any:
-        """Apply `without_hidden_child` to every string in a nested value. Return the same object if nothing changes."""
+        """Replace each quoted error of a hidden child in a nested value. Return the same object if nothing changes.
+
+        `without_hidden_child` in `_text/status.py` recognizes such a quotation in one string.
+        """
         if isinstance(value, str):
             return without_hidden_child(value, self._principal.sees)
         if isinstance(value, list | tuple):
             items = [self._scrub(item) for item in value]
-            return value if all(new is old for new, old in zip(items, value, strict=True)) else type(value)(items)
+            return (
+                value
+                if all(scrubbed is original for scrubbed, original in zip(items, value, strict=True))
+                else type(value)(items)
+            )
         if not isinstance(value, dict | BaseModel):
             return value
-        changes = {name: new for name, old in dict(value).items() if (new := self._scrub(old)) is not old}
+        changes = {
+            name: scrubbed
+            for name, original in dict(value).items()
+            if (scrubbed := self._scrub(original)) is not original
+        }
         if not changes:
             return value
         return value | changes if isinstance(value, dict) else value.model_copy(update=changes)
@@ -144,7 +158,10 @@ class WorkflowScope:
     async def _visible_name_and_data(
         self, event_type: str, name: str | None, data: dict[str, Any]
     ) -> tuple[str | None, dict[str, Any]]:
-        """Return an event's name and data without references to hidden runs; the same objects if there are none."""
+        """Return an event's name and data without references to hidden runs; the same objects if there are none.
+
+        Callers compare by identity to see whether anything was removed.
+        """
         if event_type in _THREAD_EVENT_TYPES:
             return name, {}  # It is not known which run the data names, so drop all of it.
         if event_type in _STEP_EVENT_TYPES:

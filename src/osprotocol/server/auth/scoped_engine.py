@@ -14,6 +14,7 @@ Not every method checks that its run is visible. Call `get` before `recent_logs`
 A new method must do three things, in this order: find its run with `get` or `_find_visible`, pass what it has read
 through `_scope`, and redact that with ``fully=self._is_viewer``. An `Update` is the state of a run after a read or a
 change (see `engine.py`), and `readers.read` calls a function with a `Reader` of the database.
+`redact_model` redacts a wire model, and `redact_any` chooses the right function by the value's type.
 """
 
 from __future__ import annotations
@@ -239,6 +240,7 @@ class ScopedEngine:
 
         With a `run_id` of None, this yields the events of all runs, without leaving out hidden runs.
         """
+        # `redact_event` masks the secrets that the workflow's schemas declare.
         workflow = await self._workflow_of(run_id)
         async for event in self._engine.events(run_id, after):
             yield redact_event(await self._scope.event(event), fully=self._is_viewer, workflow=workflow)
@@ -283,11 +285,13 @@ class ScopedEngine:
         A secret may be split across parts, so the consecutive text parts of a step are redacted as one text.
         """
         redactor_by_position: dict[str, StreamRedactor] = {}
+        # `find` returns the run's stored state. `follow` yields what the reader reads, as the run produces it.
         reader = PartsReader(await self._engine.find(run_id), fully=self._is_viewer)
         async with aclosing(self._engine.follow(reader)) as batches:
             async for batch in batches:
                 visible = [redact_model(part, fully=self._is_viewer) for part in batch]
                 for index, part in enumerate(batch):
+                    # A part's `key` is the position of its step. `ended` marks the end of that step's parts.
                     if part.ended:
                         redactor_by_position.pop(part.key, None)
                     elif isinstance(part.data, str):
@@ -304,6 +308,7 @@ class ScopedEngine:
             visible = redact_event(await self._scope.event(event), fully=self._is_viewer, workflow=run.workflow)
             return await item_of(cast("Engine", self), visible)
 
+        # The third argument says whether to redact fully. `as_items` passes the events in each batch through `convert`.
         batches = self._engine.follow(StreamReader(run, after, self._is_viewer))
         async with aclosing(as_items(batches, convert)) as item_batches:
             async for items in item_batches:
@@ -337,6 +342,7 @@ class ScopedEngine:
         update = await self.get(run_id)
         if self._is_limited and await self._is_of_hidden_child(update.run_id, digest):
             raise ValueNotFoundError(run_id, digest)
+        # The digest and size of the run's result if that is a large value; otherwise None.
         large_result = None if update.result is None else large_value_in(update.result)
         is_result = large_result is not None and large_result.digest == digest
         if self._is_viewer:
@@ -401,6 +407,7 @@ class ScopedEngine:
 
     def steer(self, run_ids: Sequence[str], command: ControlCommand) -> AsyncIterator[BulkResult]:
         """Apply a control command, such as a cancel, to many runs. A hidden run is reported as not found."""
+        # The engine looks up each id with `_find_visible`, which raises for a hidden run.
         return self._engine.steer(run_ids, command, self._find_visible)
 
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
@@ -553,6 +560,8 @@ class ScopedEngine:
         workflows = self._principal.workflows if workflow is None else list(filter(self._principal.sees, [workflow]))
         health = await take_health_snapshot(self._engine.database, workflows=workflows)
         queues = self._visible_queues(health.queues)
+        # Search the scoped queues, so that no incident quotes a hidden error. The permission to manage webhooks stands
+        # for being an admin.
         incidents = find_incidents(replace(health, queues=queues), is_admin=self._principal.may(Permission.WEBHOOKS))
         redacted = [
             replace(incident, detail=redact_text(incident.detail, fully=self._is_viewer)) for incident in incidents
@@ -578,6 +587,7 @@ class ScopedEngine:
         """Return a histogram for each filter. SQLite reads them in parallel, and PostgreSQL in one round trip."""
         engine = self._engine
         scoped_filters = list(map(self._statistics_filter, filters))
+        # A local store is SQLite.
         if engine.store.is_local:
             return await asyncio.gather(*(engine.histogram(scoped, columns) for scoped in scoped_filters))
         dialect = engine.store.dialect
@@ -611,6 +621,7 @@ class ScopedEngine:
         # Prefer the filter for a single workflow, because an index has its runs in order.
         if filter.workflow is None and len(workflows) == 1:
             return replace(filter, workflow=next(iter(workflows)))
+        # If the filter names a hidden workflow, the two conditions together select nothing.
         return replace(filter, workflows=workflows)
 
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
@@ -636,7 +647,9 @@ class ScopedEngine:
         workflows = self._principal.workflows
         if filter.workflows is not None:
             workflows = frozenset(name for name in filter.workflows if self._principal.sees(name))
+        # `strict` says whether the principal is barred from approving runs that they started.
         scoped = replace(filter, strict=self._principal.strict, workflows=workflows)
+        # `identity` normalizes a name for comparing.
         is_own_inbox = filter.person is not None and identity(filter.person) == identity(self._principal.name)
 
         async def to_visible(request: Request) -> Request | None:
@@ -667,7 +680,10 @@ async def _next_visible_page(
 
 
 def _still_matches(run: RunSnapshot, filter: Filter) -> bool:
-    """Return whether a redacted run still matches the labels and the text of a filter."""
+    """Return whether a redacted run still matches the labels and the text of a filter.
+
+    This repeats the engine's search on the fields that the principal sees.
+    """
     searched_texts = [run.id, run.title, run.workflow, in_words(run.workflow), run.progress.message or ""]
     searched_texts += [*run.labels, *run.labels.values()]
     if run.error is not None:

@@ -3,6 +3,9 @@
 A mail channel is configured with an ``smtp://`` or ``smtps://`` URL. Each message gets a connection of its own, which
 is encrypted if the mail server can do so. Encryption is required with ``smtps://`` or port 465, and whenever a password
 goes to another machine. `Channels` calls `MailSender.send` in a thread, and the text of a failure is shown to users.
+
+`send` builds the e-mail with `message`, and gets a session from `_connect`, which calls `_open`, `_start_tls` and
+`_log_in` in this order.
 """
 
 from __future__ import annotations
@@ -57,7 +60,8 @@ class MailSender:
         settings: has a URL such as ``smtps://user:password@smtp.example.org?from=runs@example.org``.
 
     Raises:
-        InvalidOptionError: the URL is not valid, or names no sender. The error does not repeat the URL.
+        InvalidOptionError: the URL is not valid, names no valid sender, or has a parameter other than ``from``. The
+            error names the setting (`settings.source`), and does not repeat the URL.
     """
 
     def __init__(self, settings: ChannelSettings) -> None:
@@ -114,6 +118,7 @@ class MailSender:
         except smtplib.SMTPNotSupportedError:
             return "the mail server accepts only addresses in ASCII"
         except (smtplib.SMTPException, OSError) as error:
+            # A certificate error has `verify_message`, and an error of the operating system has `strerror`.
             reason = getattr(error, "verify_message", None) or getattr(error, "strerror", None) or type(error).__name__
             return f"no connection to the mail server ({reason})"
 
@@ -156,6 +161,9 @@ class MailSender:
 
     def _start_tls(self, server: smtplib.SMTP) -> None:
         """Upgrade a plain connection with STARTTLS, if the server offers that.
+
+        If the server does not offer it, sending continues unencrypted, except in the cases below. For a server on this
+        machine, unless the URL demands TLS, the certificate is not checked and a rejected STARTTLS is ignored.
 
         Raises:
             _UnsupportedError: the server does not offer it, but the URL demands TLS or a password would go to another
@@ -216,6 +224,7 @@ class MailSender:
         # This header tells mail systems not to send automatic replies, such as out-of-office notes (RFC 3834).
         mail["Auto-Submitted"] = "auto-generated"
         domain = self._from_address.rpartition("@")[2]
+        # `message.thread` is the request's id; "" if the message is not about exactly one request.
         thread_root_id = f"<{message.thread}.{_short_hash(to)}@{domain}>"
         if message.thread and not message.is_reply:
             mail["Message-ID"] = thread_root_id
@@ -249,6 +258,7 @@ def _decode_sender(value: str) -> str:
     A plus sign means a space in the display name, but stays a plus sign in the address: ``My+App<runs+x@example.org>``
     becomes ``My App<runs+x@example.org>``.
     """
+    # Split at the opening bracket, which may be percent-encoded. Without one, `address` is empty.
     name, *address = re.split("(?i)<|%3C", value, maxsplit=1)
     return f"{unquote_plus(name)}<{unquote(address[0])}" if address else unquote(value)
 

@@ -3,9 +3,12 @@
 `compose_message` turns a *digest* (everything that is due at one address) into a `NotificationMessage`. A digest holds
 three kinds of items: open requests, results of runs that the recipient started (or of requests in those runs), and
 problems such as failed runs. A single item gets a message of its own, and several get a message with lists.
+`channels.py` calls it, and passes the message to a channel's sender. A message has *paragraphs*, then one link, and then
+*notes*, which are lines of small print.
 
 A message has a request's prompt and what approvers changed, but not the whole payload. Pass all text that runs or
-people wrote through `sanitize`. Instants are microseconds since the epoch.
+people wrote through `sanitize`. Instants are microseconds since the epoch. A `RequestState` is the stored row of
+a request, whose `rules`, `responses`, `payload` and `answer` are JSON text.
 """
 
 from __future__ import annotations
@@ -175,10 +178,12 @@ def compose_test_message(server_url: str, at: int) -> NotificationMessage:
 
 
 def _request_message(digest: Digest, link: str) -> NotificationMessage:
+    # The digest has exactly one request. `slot` says in whose name the recipient would answer.
     [(request, workflow, slot, is_reminder)] = digest.requests
     paragraphs: list[Paragraph] = [prompt_of(request)]
-    if note := note_of(request):
-        paragraphs.append(sanitize(note))
+    # `note_of` returns the request's own message, if it has one. That is a paragraph, and not among the `notes`.
+    if request_remark := note_of(request):
+        paragraphs.append(sanitize(request_remark))
     if is_reminder:
         paragraphs.insert(0, "This request still needs your answer.")
     return NotificationMessage(
@@ -201,6 +206,7 @@ def request_notes(request: RequestState, workflow: str, now: int) -> tuple[str, 
 
 def _started_by(request: RequestState) -> str:
     """Return a clause such as ", started by Ann"; "" if no person started the request's run."""
+    # The second argument is the prefix, which is left out if there are no names.
     return sanitize(starters_text(parse_rules(request.rules).starters, ", started by "))
 
 
@@ -221,6 +227,7 @@ def _vote_notes(request: RequestState) -> tuple[str, ...]:
         for response in approvals
         if response.get("changed")
     ]
+    # `tally` words how many of the required approvals the request has.
     approvals_so_far = tally(len(approver_names), required_approvals_of(request))
     by_whom = f", by {listed(approver_names)}" if approver_names else ""
     return *edit_notes, f"{approvals_so_far}{by_whom}."
@@ -236,6 +243,7 @@ def _expiry_note(request: RequestState, now: int) -> str:
 
 def _escalation_notes(request: RequestState, now: int) -> tuple[str, ...]:
     """Return the note that says from when other people can answer too; none if no escalation is pending."""
+    # `at` is None if the request never escalates, or already has.
     at, others = escalates_at(request.rules), parse_rules(request.rules).escalate_to
     if at is None:
         return ()
@@ -247,6 +255,7 @@ def _recipient_note(digest: Digest, slot: VoterSlot) -> str:
 
     `slot` says in whose name the recipient would answer: their own, a group's, or another person's.
     """
+    # `EVERYBODY` owns the addresses that are notified of requests without named approvers.
     if digest.destination.owner == EVERYBODY:
         return "You get this because the request names no approvers."
     # Without a person, the address belongs to a group.
@@ -289,6 +298,7 @@ def _result_message(digest: Digest, server_url: str) -> NotificationMessage:
 
 
 def _result_sentence(result: RunResult) -> str:
+    """Return a sentence such as "Approved by Ann." for a request, or the sentence that says how a run ended."""
     request = result.request
     if request is None:
         run_name = f"of {sanitize(result.workflow)}" if result.title is None else f"“{_one_line(result.title)}”"
@@ -397,7 +407,7 @@ def _problems_title(digest: Digest) -> str:
 
 
 def _listed_problems(digest: Digest) -> list[OperatorProblem]:
-    """Return the problems that the message names, unresolved ones first."""
+    """Return the problems that the message names, with the unresolved problems first."""
     return sorted(digest.problems, key=lambda problem: problem.is_resolved)[:MAX_LISTED]
 
 
@@ -443,6 +453,7 @@ def _change_summary(request: RequestState | Request) -> str:
     if not is_changed(request):
         return ""
     original, edited = decode(request.payload), decode(request.answer)
+    # The merged schema declares all secrets of both versions, for `changes_between`.
     schema = merge_secrets_schemas(decode(request.schema), request.payload, request.answer)
     return sanitize(summary(changes_between(original, edited, schema)))
 
@@ -454,7 +465,7 @@ def _heading(request: RequestState) -> str:
 
 
 def _one_line(text: str) -> str:
-    """Clean a text and cut it to one short line, so that nothing in it can end a mail header."""
+    """Sanitize a text and cut it to one short line, so that nothing in it can end a mail header."""
     line = " ".join(sanitize(text).split())
     return line if len(line) <= _MAX_SUBJECT_CHARACTERS else line[: _MAX_SUBJECT_CHARACTERS - 1] + "…"
 

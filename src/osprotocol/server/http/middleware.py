@@ -6,6 +6,15 @@ writes the access log, without query strings.
 
 The whole body is read before the application is called. Anyone may send up to `BODY_BYTES`. A larger body needs an API
 token that may pass values to runs, or the URL of an incoming webhook; see `_max_body_bytes`.
+
+`SecurityMiddleware._handle_http` takes a request through these stages, each of which may end it with a rejection:
+
+1. `_rejection_of` checks the headers, the path and the query.
+2. `_read_body` reads the body, within its limit.
+3. `_body_rejection_of` checks the body's content type.
+4. The application reads the body from `_BufferedReceive`. Every response goes out through `_SecuredSend`.
+
+In ASGI, the *scope* is the dict that describes one request. Keys that begin with ``osprotocol.`` are this server's own.
 """
 
 from __future__ import annotations
@@ -47,6 +56,7 @@ LARGE_BODY_BYTES = limits.VALUE_BYTES + 65_536
 WEBHOOK_BODY_BYTES = 50 * 1_048_576
 """The limit on the body of an incoming webhook. GitHub sends up to 25 MB, which grow when encoded as a form."""
 _LARGE_BODY_PERMISSIONS = (Permission.START, Permission.RESPOND, Permission.STEER)
+"""The permissions that let a token pass values to runs. Any one of them allows `LARGE_BODY_BYTES`."""
 SMALL_BODY_BYTES = 65_536
 """A body up to this size is accepted even when `MAX_ARRIVING_BYTES` is exceeded."""
 MAX_ARRIVING_BYTES = 64 * 1_048_576
@@ -137,6 +147,7 @@ class SecurityMiddleware:
         started_at = monotonic_s()
         timeout = asyncio.timeout(self._request_s)
         secured_send = _SecuredSend(send, self._security_headers, scope, timeout)
+        # Only a request that changes nothing is cancelled when its client disconnects.
         if scope["method"] in csrf.SAFE_METHODS:
             scope[ON_DISCONNECT] = secured_send.abandon
         try:
@@ -145,6 +156,7 @@ class SecurityMiddleware:
                 if isinstance(body_or_rejection, Response):
                     await body_or_rejection(scope, receive, secured_send)
                 else:
+                    # Runs that this request starts join the trace that its headers name.
                     with joining_trace(scope):
                         await self._app(_as_get(scope), _BufferedReceive(body_or_rejection, receive), secured_send)
         except TimeoutError:
@@ -165,6 +177,7 @@ class SecurityMiddleware:
                 await response(scope, receive, secured_send)
         finally:
             scope.pop(ON_DISCONNECT, None)
+            # `_max_body_bytes` has acquired the lock for this request.
             if scope.get(_HOLDS_LARGE_LOCK):
                 self._large_body_lock.release()
             _write_access_log(scope, secured_send.status, started_at)
@@ -219,6 +232,7 @@ class SecurityMiddleware:
                     return http_problem(400, "the connection closed before the end of the request")
                 chunk = message.get("body", b"")
                 size += len(chunk)
+                # The body has outgrown the default limit. See whether this request may have a higher one.
                 if size > max_bytes and max_bytes == BODY_BYTES:
                     max_bytes = await self._max_body_bytes(scope)
                 if size > max_bytes:
@@ -282,6 +296,7 @@ class SecurityMiddleware:
                     431, f"too many headers: at most {MAX_HEADERS} headers and {MAX_HEADER_BYTES} bytes are allowed"
                 )
             host = self._check_host(scope, headers.getlist("host"))
+            # Reject a request that the browser marks as coming from another site.
             csrf.check_source(
                 scope["method"], headers.getlist("origin"), headers.get("sec-fetch-site"), self._origins(host)
             )
@@ -332,6 +347,7 @@ class SecurityMiddleware:
             if (port or default_port) == (public.port or default_port):
                 return True
         for allowed in self._settings.allow_hosts:
+            # An entry without a port allows the name with any port.
             if allowed.lower() in (name, name if port is None else f"{name}:{port}"):
                 return True
         # ASGI provides the local address and port of the connection here. If the port is unknown, any port passes.
@@ -350,6 +366,7 @@ class SecurityMiddleware:
         public = self._public_url
         is_secure = public.scheme == "https" and urlsplit(f"//{host}").hostname == public.hostname
         origins = {f"https://{host}"}
+        # Plain HTTP is an own origin too, unless this is the host of a public HTTPS URL.
         if not is_secure:
             origins.add(f"http://{host}")
         if public.netloc:
@@ -461,6 +478,7 @@ class _SecuredSend:
             if not may_be_cached:
                 headers["Cache-Control"] = "no-store"
             if headers.get("content-type", "").startswith(_EVENT_STREAM) or "content-disposition" in headers:
+                # This is a stream or a download. None removes the deadline.
                 self._timeout.reschedule(None)
         elif self._is_head and message["type"] == "http.response.body":
             message = {**message, "body": b""}

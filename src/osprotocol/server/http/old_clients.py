@@ -1,14 +1,20 @@
 """Old releases only: adapts requests and responses for the Python clients of the two 0.1 releases.
 
 These releases are named by commit: `FIRST` is 376b92e (early 0.1) and `SECOND` is 62416b8 (late 0.1). Their clients
-send no version, and reject unknown values of a closed set and unknown fields below the top level of a response. The
-middleware `OldClientMiddleware` recognizes them and rewrites their responses; every other caller costs one check of the
-User-Agent. The route that starts runs calls `translate_start`.
+send no version, and reject unknown values of a closed set and unknown fields below the top level of a response.
+`OldClientMiddleware` recognizes them and has an `_Exchange` rewrite their responses; every other caller costs one check
+of the User-Agent. The route that starts runs calls `translate_start`.
 
-The two clients send identical requests, except to start, retry or gate a run. The release that such a request *reveals*
-is kept in a cookie for that client, and in the database for later clients with the same token. A client of unknown
-release gets everything that 62416b8 reads, but no newer field that has its default value, so 376b92e can read the
-response unless such a field is in use. See docs/upgrading-from-0.1.md.
+The two clients send identical requests, except to start, retry or gate a run (a *gate* is an approval that is added to
+a run from outside). The release that such a request *reveals* is kept in a cookie for that client, and in the database
+for later clients with the same token. What a response keeps of its nested fields depends on the release:
+
+- `FIRST`: only the fields that both releases accept.
+- `SECOND` or `_UNKNOWN`: also the fields that 62416b8 added, unless they have their default value. So 376b92e can read
+  the response too, unless such a field is in use.
+- None, for a caller that does not seem old: everything.
+
+See docs/upgrading-from-0.1.md.
 """
 
 from __future__ import annotations
@@ -182,7 +188,7 @@ class _Exchange:
         self._client_release: str | None = None
         """The client's release, which goes into its cookie; None if it does not seem old. `_identify` sets it."""
         self._is_guessed_first = False
-        """Whether the exception above applies. `_identify` sets it."""
+        """Whether 376b92e is assumed only because it last used this token. `_identify` sets it."""
         self._model: type[Wire] | None = None
         """The model of a JSON response that needs adapting; None for an error, or if nothing is adapted."""
         self._held_start: Message | None = None
@@ -207,6 +213,7 @@ class _Exchange:
         """Send a message of the response, adapted if necessary."""
         if message["type"] == "http.response.start":
             await self._begin(message)
+        # The whole body of a response that `_begin` has held back.
         elif self._held_start is not None:
             await self._finish(self._held_start, message["body"])
         elif self._model is not None and message["body"].startswith(b"{") and message["body"].endswith(b"}"):
@@ -237,7 +244,11 @@ class _Exchange:
             await self._send(start)
 
     async def _identify(self) -> None:
-        """Settle the client's release. Store it for the token if it is revealed, or else consult the stored one."""
+        """Set `_client_release` and `_is_guessed_first`. A revealed release is also written to the database.
+
+        The stored setting names the release that last used the token. It is the basis of the guess for a request that
+        reveals nothing.
+        """
         self._client_release = self._revealed_release or self._cookie_release
         if self._client_release is None and _is_typical_old_call(self._request):
             self._client_release = _UNKNOWN
@@ -274,6 +285,7 @@ class _Exchange:
             adapt_problem(data, self._target_release)
         else:
             self._adapt(self._model, data)
+        # Only a client that is known to be 62416b8 downloads a large result itself.
         if self._model is RunDetail and self._client_release != SECOND:
             return await self._with_whole_result(data)
         return to_json(data)
@@ -301,17 +313,20 @@ class _Exchange:
         if detail.get("damaged") and detail["status"] == "completed" and self._target_release == FIRST:
             raise CorruptDatabaseError(f"run {detail['id']}", detail["damaged"])
         large = detail.get("large")
+        # Up to this size, the response already has the whole result.
         if large is None or large["size"] <= MAX_INLINE_BYTES:
             return to_json(detail)
         try:
-            parts = [part async for part in ScopedState(self._request).engine.read_value(detail["id"], large["digest"])]
+            chunks = [
+                chunk async for chunk in ScopedState(self._request).engine.read_value(detail["id"], large["digest"])
+            ]
         except (NotPermittedError, CorruptDatabaseError):
             if self._target_release == FIRST:
                 raise
             return to_json(detail)  # 62416b8 can read the run, and gets the error when it downloads the result
         del detail["result"]
         # Splice in the stored JSON before the closing brace, without parsing it.
-        return b"".join([to_json(detail)[:-1], b',"result":', *parts, b"}"])
+        return b"".join([to_json(detail)[:-1], b',"result":', *chunks, b"}"])
 
     def _adapt(self, model: type[Wire], data: dict[str, Any]) -> None:
         """Adapt the parsed JSON of a response in place."""
@@ -336,6 +351,7 @@ def adapt(model: type[Wire], data: dict[str, Any], release: str | None) -> None:
     if model.__name__ in _NESTED_FIELDS:
         common_fields, added_fields = (names.split() for names in _NESTED_FIELDS[model.__name__])
         for name in data.keys() - common_fields:
+            # Fields that are newer than both releases are in neither list, and are always dropped.
             is_accepted = release != FIRST and name in added_fields
             if not is_accepted or data[name] == _defaults(model)[name]:
                 del data[name]
@@ -419,6 +435,7 @@ def _named_input(parameters: Parameters, value: Any) -> Any:
     parameter_name = bare_parameter_name(schema)
     if schema is None or parameter_name is None or value is None:
         return value
+    # The fields that the parameter's type declares, and the schema of any other fields; None if it takes no others.
     schema_by_field, extra_field_schema = bare_fields(schema), other_bare_fields(schema)
     if isinstance(value, dict):
         # The object has no field that the parameter's type accepts, so it may already be arguments by name.
@@ -431,6 +448,7 @@ def _named_input(parameters: Parameters, value: Any) -> Any:
     else:
         value = _restore_typed_text(value, schema["properties"][parameter_name], schema)
     with suppress(InvalidValueError):  # the route reports it, unless the value is valid as arguments by name
+        # This only tests whether the wrapped value is valid.
         parameters.read_named({parameter_name: value})
         return {parameter_name: value}
     return value
@@ -442,6 +460,8 @@ def _restore_typed_text(value: Any, value_schema: Mapping[str, Any] | None, sche
     The old ``osp run`` misreads today's schema, and sends ``5`` where the user typed the text "5". A float stays as it
     is and is rejected, because its spelling is lost. `schema` is the whole schema, for resolving references.
     """
+    # Collect the types of all alternatives. Leave out the branches that only refer to others, and strings with a
+    # format, such as dates.
     types = {
         str(branch.get("type"))
         for branch in expand_branches([value_schema], schema)

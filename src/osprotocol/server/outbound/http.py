@@ -4,6 +4,7 @@ The URL of a webhook or a push service could point at the server's own network (
 `Poster` resolves each host name itself, and connects only to addresses that `is_allowed_address` allows. Through a
 proxy, which resolves the name again, it can only check in advance. `webhooks.py` and `push.py` use it.
 
+The check is in `_CheckedBackend.connect_tcp` for a direct connection, and in `_check_for_proxy` otherwise.
 Throughout this file, `private` says whether private and loopback addresses are allowed.
 """
 
@@ -91,6 +92,7 @@ class Poster:
         # `via` is the phrase that error texts add for a proxy. It is empty exactly if the connection is direct.
         via = ""
         pool = self._pool
+        # `proxy_for` returns None for a URL that is to be called directly despite the proxy.
         if self._proxy is not None and self._proxy_pool is not None and proxy_for(self._proxy, url):
             via = f" through the proxy {self._proxy.name}"
             pool = self._proxy_pool
@@ -128,7 +130,13 @@ class Poster:
             return SendResult(f"no answer{via} ({str(error) or type(error).__name__})")
 
     def _result_of(self, status: int, wait_us: int, via: str) -> SendResult:
-        """Return the result for a response's status. `via` is not empty if the response may come from a proxy."""
+        """Return the result for a response's status.
+
+        Args:
+            status: the HTTP status. 2xx is a success, and 410 means that further tries are useless.
+            wait_us: how long ``Retry-After`` asks to wait; 0 without that header.
+            via: the phrase that names the proxy if the response may be the proxy's own; otherwise "".
+        """
         if 200 <= status < 300:
             return SendResult()
         is_not_found = status == _NOT_FOUND and not via  # a proxy's 404 says nothing about the endpoint
@@ -185,6 +193,7 @@ async def _check_for_proxy(host: str, private: bool) -> None:
     # No top-level domain begins with a digit, so the proxy might read such a name as an IP address.
     _, _, top_level_domain = name.rpartition(".")
     is_number = top_level_domain[:1].isdigit()
+    # Any other name that does not resolve here is left to the proxy.
     if not addresses and (is_number or (is_internal and not private)):
         raise ForbiddenAddressError(f"{host} is not a public name")
 
@@ -244,6 +253,7 @@ def _with_embedded(address: IpAddress) -> list[IpAddress]:
         return [address]
     if address.ipv4_mapped is not None:
         return [address.ipv4_mapped]
+    # `sixtofour` is an IPv4 address or None. `teredo` is the pair of a server's and a client's IPv4 address, or None.
     embedded = [address.sixtofour, *(address.teredo or ())]
     if address in _NAT64 or address in _IPV4_COMPATIBLE:
         embedded.append(ipaddress.IPv4Address(int(address) & 0xFFFFFFFF))
@@ -251,6 +261,7 @@ def _with_embedded(address: IpAddress) -> list[IpAddress]:
 
 
 def _is_allowed(address: IpAddress, private: bool) -> bool:
+    """Return whether one address may be called. Link-local, multicast and unspecified addresses never may."""
     if address.is_link_local or address.is_multicast or address.is_unspecified:
         return False
     return private or address.is_global

@@ -4,6 +4,9 @@ All text is sent as plain text, so nothing that a run writes becomes a mention o
 Reject buttons only if the message can show everything that is being decided. The value of those buttons names the
 version of the request, so that a vote counts only for what the person has seen. `interactions.py` parses the action IDs
 and values that are set here.
+
+`message_sync.py` uses `request_message` for a message about one request, `api.py` uses `message_of` for a plain
+notification, and `interactions.py` replies to a button press with `rejection_modal` or a `notice`.
 """
 
 from __future__ import annotations
@@ -99,10 +102,12 @@ def request_message(
     subject = subject_of(state, at)
     if request.status != "open":
         closed_at_text = "" if state.closed_at is None else f" ({format_instant(state.closed_at, at)})"
+        # `receipt` words the outcome, such as "Ben approved this".
         ending = f"{sanitize(receipt(request))}{closed_at_text}."
         return SlackMessage(
             f"{ending} {subject}", [prompt, *_note_blocks([ending]), _actions_block(_link_button("Open", link))]
         )
+    # None means that there must be no vote buttons, and "" that there is no payload.
     payload_text = payload_text_of(request)
     reminder = [_section("This request still needs an answer.")] if is_reminder else []
     # The notes need the request's stored rules, which may be unreadable if it is damaged.
@@ -176,8 +181,10 @@ def payload_text_of(request: Request) -> str | None:
         return None
     text = ""
     if request.payload is not None:
+        # `with_documents_described` replaces each link object in the payload with a one-line description.
         text = mark_invisible("\n".join(_payload_lines(with_documents_described(request.payload))))
     has_secret = redact(request.payload, fully=True, schema=request._redaction_schema) != request.payload
+    # `prompt_of` truncates and redacts. If the result differs, the message does not show the whole prompt.
     is_prompt_incomplete = str(prompt_of(request)) != mark_invisible(request.prompt)
     is_too_long = len(text) > MAX_PAYLOAD_CHARACTERS or text.count("\n") >= MAX_PAYLOAD_LINES
     if has_secret or is_prompt_incomplete or is_too_long:
@@ -221,7 +228,10 @@ def _section(text: str) -> Block:
 
 
 def _sections(paragraph: Paragraph) -> list[Block]:
-    """Return the blocks for a paragraph. Plain text cannot have links, so linked items get a button each."""
+    """Return the blocks for a paragraph.
+
+    Plain text cannot have links. So if every item of a list has a link, each item becomes a block with a button.
+    """
     if not isinstance(paragraph, Listing) or not all(link for _, link in paragraph.lines):
         return [_section(str(paragraph))]
     items = [_section(text) | {"accessory": _link_button("Open", link)} for text, link in paragraph.lines]
