@@ -53,7 +53,8 @@ class AgentTurn:
 
     Args:
         content: a summary of the call's input, which distinguishes it from other calls.
-        is_resumed: whether an interrupt will be followed by more of this same turn. Otherwise, an interrupt ends the turn, and the user's code makes a new call.
+        is_resumed: whether an interrupt will be followed by more of this same turn. Otherwise, an interrupt ends the
+            turn, and the user's code makes a new call.
 
     Attributes:
         durable: the agent's `Durable`; None until that has been called, or if the agent has none.

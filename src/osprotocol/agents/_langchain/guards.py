@@ -104,8 +104,9 @@ class ToolGuards(Guards):
     async def replay(self, label: str, answer: Any) -> None:
         """Replay a try that the guards have skipped, by calling `Durable` directly with the original request.
 
-        `objection` is set meanwhile, so that the tool is not executed. `label` is the try's `try_label`. A try with a changed request
-        cannot be rebuilt, and is left out.
+        `label` is the try's `try_label`, and `answer` is what the guards have returned or raised instead. `objection`
+        is set meanwhile, so that the tool is not executed. A try whose request middleware had changed cannot be
+        rebuilt, and is left out.
         """
         if self.durable is not None and label == try_label(self._request):
             # The reason is the text that the guards have returned instead, or else a standard text.

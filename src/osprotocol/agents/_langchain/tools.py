@@ -89,7 +89,8 @@ class ToolStep(EffectsCodec):
         settings: the options of the step.
 
     Attributes:
-        _handover: the options of `run_graph`, if it has moved this call out of its node's step to wait for people or a limit (`_langgraph/handover.py`); otherwise None.
+        _handover: the options of `run_graph`, if it has moved this call out of its node's step to wait for
+            people or a limit (`_langgraph/handover.py`); otherwise None.
         _events: the callback events.
         _graph_effects: the effects on the graph, in order. Their kinds are ``state``, ``messages``, and ``custom`` for
             a streamed chunk.

@@ -7,6 +7,9 @@ time, or parallel tools ask in another order, an approval would go to the wrong 
 ``interrupt()`` gets the index of its answer from the scratchpad's ``interrupt_counter``. `Answers` replaces that
 counter with a function that finds the answer by its question. If no answer fits, the task is interrupted, and people
 are asked again. The checkpointer knows which question each answer is for (`Questions` in `threads.py`).
+
+For example, a node asks "Pay 5?" and gets True. If it asks "Pay 7?" when it runs again, that True stays unused.
+A node that is a step runs inside `Answers.matching`; other nodes get there through `matching_nodes`.
 """
 
 from __future__ import annotations
@@ -109,6 +112,7 @@ class Answers:
         """
         code_point = [self._node_name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
         is_resumed = bool(self._question_by_index)
+        # Old releases only: `takes_new_path` is False if a release up to 0.2.0 may have reached `code_point`.
         if not is_resumed or (is_hosted() and not takes_new_path(code_point)):
             yield self._config
             return
@@ -126,9 +130,9 @@ class Answers:
             raise
 
     def use(self, marks: Sequence[str]) -> bool:
-        """Mark the answers that a finished tool call has used, so that the call can be skipped.
+        """Count the answers of a finished tool call as used, and return whether the call can be skipped.
 
-        `marks` are the values of `_mark` in the call's record. Return False, and mark nothing, if any of those answers
+        `marks` identify those answers; see `_mark`. Return False, and change nothing, if any of those answers
         no longer applies, as may happen in a fork.
         """
         index_by_mark = {self._mark(index): index for index in range(len(self._scratchpad.resume))}
@@ -195,6 +199,7 @@ class Answers:
                 index = self._take(question)
             if index is None and self._discards:
                 self._discard_unused_answers()
+            # Write the answers to the checkpoint, even if ``interrupt()`` is about to raise.
             self._send([(RESUME, answers)])
             return len(answers) if index is None else index
 
@@ -226,6 +231,7 @@ class Answers:
             # An answer that has no owner yet becomes the asker's.
             owner = self._caller_by_index.setdefault(index, asker)
             if owner in (asker, running_tool):
+                # The tool call's record keeps the mark, for `use` in a later execution.
                 note_for_call("answers", self._mark(index))
                 self._used_indexes.add(index)
                 return index
@@ -259,6 +265,7 @@ class _Matching(Runnable[Any, Any]):
         discards = isinstance(config["configurable"].get(CONFIG_KEY_CHECKPOINTER), ThreadSaver)
         answers = Answers(config, discards=discards)
         with answers.matching() as matching_config:
+            # After an interrupt, `joining_tools` waits for the task's other running tools.
             return await joining_tools(self._node.ainvoke(input, matching_config, **kwargs), answers.task)
 
 

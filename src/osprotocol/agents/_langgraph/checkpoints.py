@@ -1,7 +1,8 @@
 """Records the calls of a LangGraph checkpointer as JSON, so that they can be repeated on any checkpointer.
 
 `ThreadSaver` in `threads.py` uses such logs to keep in the journal what a graph has read from the user's checkpointer,
-and what it will write there.
+and what it will write there. It fills a log with `put`, `put_writes` or `copy_from`, stores `dump()` as a step's
+result, builds a new log from that, and calls `apply`.
 
 In LangGraph, a graph's state consists of named *channels*, and a *checkpoint* is a snapshot of their values and
 versions. The *writes* of a checkpoint are the updates that tasks have made since. Each subgraph has its own
@@ -74,6 +75,7 @@ class CheckpointLog:
                 packed = self._pack_channel(name, value)
                 self._last_packed[namespace, name] = (version, packed)
             channels[name] = packed
+        # The checkpoint is stored without its values, which `channels` has in packed form.
         digests = {"checkpoint": self._store({**checkpoint, "channel_values": {}}), "metadata": self._store(metadata)}
         location = {"namespace": namespace, "id": checkpoint["id"], "parent": parent}
         self.entries.append({**location, **digests, "channels": channels, "changed": list(changed)})
@@ -103,6 +105,7 @@ class CheckpointLog:
         if parent is not None and absent_channels:
             histories = await saver.aget_delta_channel_history(config=saved.config, channels=absent_channels)
             seeds = {name: history["seed"] for name, history in histories.items() if "seed" in history}
+            # Without a current version, the checkpointer returns its first one.
             versions = {name: saver.get_next_version(None, None) for name in seeds}
             synthetic_parent = {
                 **empty_checkpoint(),
@@ -113,6 +116,7 @@ class CheckpointLog:
             metadata = {"source": "loop", "step": saved.metadata["step"] - 1}
             self.put(namespace, parent=None, checkpoint=synthetic_parent, metadata=metadata, changed=seeds)
             writes = [(channel, value) for history in histories.values() for _task, channel, value in history["writes"]]
+            # These writes belong to no single task, so the parent's id stands in for a task id.
             self.put_writes(namespace, parent, writes, task=parent, path="")
         self.put(namespace, parent, checkpoint, saved.metadata, changed=checkpoint["channel_versions"])
         # Pending writes are (task id, channel, value). They come without their task's path, by which checkpointers sort
@@ -158,6 +162,7 @@ class CheckpointLog:
         return self._list_caches[name].convert(value) if type(value) is list else self._store(value)
 
     def _pack(self, value: Any) -> str | list[str]:
+        """Store a value, and return its digest, or for a list the digests of its items."""
         return self._store_each(value) if type(value) is list else self._store(value)
 
     def _store_each(self, values: list[Any]) -> list[str]:

@@ -28,7 +28,8 @@ class DurableAgent(NamedTuple):
         model: the step options for calls of the model.
         tools: the step options for tool calls, by tool name.
         agents: the names of the tools that run a subagent.
-        guard: `with_guards` of `_langchain/agents.py`. It copies the agent's `ToolNode` for a call that runs outside the node's step (`handover.py`), so that what middleware does with the call is recorded.
+        guard: `with_guards` of `_langchain/agents.py`. It copies the agent's `ToolNode` for a call that runs outside
+            the node's step (`handover.py`), so that what middleware does with the call is recorded.
     """
 
     policy: Policy
@@ -40,7 +41,7 @@ class DurableAgent(NamedTuple):
     def always_asks(self, tool: str) -> bool:
         """Return whether the policy requires an approval for every call of a tool, whatever its arguments.
 
-        A policy that is a function is not called here, because middleware may yet change the arguments. It yields False.
+        This is False for a policy that is a function, which needs the arguments as middleware has left them.
         """
         return not callable(self.policy) and isinstance(rule_for(self.policy, tool, {}), Ask)
 

@@ -1,12 +1,18 @@
 """Runs the tool calls of an agent that has the `Durable` middleware and is executed by `run_graph`.
 
-In `run_graph`, each node is a step, and a step cannot wait for an approval. So when a tool call needs one, its step
-ends before the tool runs, and the call is *handed over*: the node runs again in hosted code, where `Durable`
-(`agents/langchain.py`) asks people and makes a step of each try. The handover is recorded as the step's result, so a
-replay takes the same path even if the policy has changed.
+In `run_graph`, each node is a step, and a step cannot wait for an approval. So such a call is *handed over*: its step
+ends before the tool runs, and the node runs again in hosted code, where `Durable` (`agents/langchain.py`) asks people
+and makes a step of each try. The handover is the step's recorded result, so a replay takes the same path even if the
+policy has changed.
 
-A call with a limit is handed over too, so that each try waits for the limit even if middleware repeats the call.
-`nodes.py` installs `AgentTools.invoke` as the agent's ``tools`` node.
+`nodes.py` installs `AgentTools.invoke` as the agent's ``tools`` node. It hands a call over in four cases:
+
+- The policy always asks about the tool.
+- The tool has a limit, for which each try must wait even if middleware repeats the call.
+- A policy function asks about this call, so `Durable` calls `hand_over` inside the step.
+- The tool starts a *subagent*, which is another agent, that may ask for an approval.
+
+A *location* is a string that identifies one invocation of a node in every pass (`location_of` in `steps.py`).
 """
 
 from __future__ import annotations
@@ -155,6 +161,7 @@ class AgentTools:
             try_in_step = partial(self._try_in_step, call_state, has_limit=has_limit)
             update = await self.as_step(try_in_step, node_input, config, settings)
             if not (isinstance(update, dict) and _HANDOVER in update):
+                # Only an at-most-once step can have a result that a person has supplied.
                 return _as_update(update, call) if settings.get("at_most_once") else update
             call_state.handover = self._build_handover(call_state, **update[_HANDOVER])
         return await self._run_handed_over(call_state.tool, call_state.handover, node_input, config)
@@ -163,15 +170,18 @@ class AgentTools:
         """Return the state of the call that a config belongs to, creating it on the node's first execution."""
         recorded = record_of(self.name, location_of(config))
         call_state = _ToolCallState(tool, is_from_old_release=recorded is not None and recorded.format < STOPPED_WORK)
+        # `local` returns the one instance of this pass. The state of an earlier execution takes precedence.
         return this_run().local(_ToolCallStates).setdefault(config["configurable"]["checkpoint_ns"], call_state)
 
     async def _call_tools(self, node_input: Any, config: RunnableConfig) -> Any:
+        """Run the user's `ToolNode` inside the step, recording each result so that it is not repeated (`tools.py`)."""
         return await node_tools.get().invoke(self.node, node_input, config)
 
     async def _try_in_step(
         self, call_state: _ToolCallState, node_input: Any, config: RunnableConfig, *, has_limit: bool
     ) -> Any:
         """Run the call as the body of its step. Return the node's update, or a `_HANDOVER` result if it must leave."""
+        # The `Visit` (`keys.py`) spans all executions of the node, and has their idempotency key and stored records.
         visit = node_tools.get().calls.visit
         must_hand_over = has_limit or self.agent.always_asks(call_state.tool)
         if not must_hand_over:
@@ -185,8 +195,8 @@ class AgentTools:
                 return await self._call_tools(node_input, config)
         # A worker of release 0.4.0 does not know handovers, and would execute the call again.
         this_run().require_format(STOPPED_WORK)
-        key = str(visit.key).removeprefix(key_prefix())  # A fork of the run has another prefix.
-        return {_HANDOVER: {"key": key, "has_question": call_state.question is not None}}
+        idempotency_key = str(visit.key).removeprefix(key_prefix())  # A fork of the run has another prefix.
+        return {_HANDOVER: {"key": idempotency_key, "has_question": call_state.question is not None}}
 
     def _observing(self, tool: str, observer: Callable[[Pregel], None]) -> AbstractContextManager[None]:
         """Return a context that passes each called graph to `observer`, if the tool is declared to run a subagent."""
@@ -216,6 +226,7 @@ class AgentTools:
             node=self.agent.guard(self.node),
             rules=self.run.rules,
             at_most_once=self.name in self.run.at_most_once,
+            # The idempotency key was stored without the run's prefix.
             key=complete_key(key, key_prefix()),
             question=(call_state.question or Ask()) if has_question else None,
         )
@@ -250,6 +261,7 @@ class AgentTools:
                 await asyncio.wait(running)
             raise
         if self.run.transcript.stream:
+            # No step of the node has seen this result, so pass it to the stream here, under the node's name.
             NodeSender(self.run.transcript).settle(update, (step_name(self.name), location))
         return update
 

@@ -37,12 +37,12 @@ async def ask_for_answers(
         rules: the approvers and the timeout of each request.
     """
     ctx = current_context()
-    key = f"interrupt {round}"
+    host_key = f"interrupt {round}"
 
     async def ask(interrupt: Interrupt) -> Any:
-        # The id of an interrupt differs in each pass, so a replay recognizes the request by its question.
+        # The id of an interrupt differs in each pass, so `about` lets a replay recognize the request by its question.
         with about([content, to_json(interrupt.value, fallback=repr).decode()]):
-            return await ctx.host(_ask_for_answer(ctx, rules, interrupt), key=key)
+            return await ctx.host(_ask_for_answer(ctx, rules, interrupt), key=host_key)
 
     answers = await asyncio.gather(*(ask(interrupt) for _, interrupt in interrupts))
     return {interrupt.id: answer for (_, interrupt), answer in zip(interrupts, answers, strict=True)}
@@ -54,7 +54,7 @@ async def _ask_for_answer(ctx: Context, rules: ApprovalConfig, interrupt: Interr
     The interrupt's value decides how people are asked:
 
     - The ``action_requests`` of LangChain's `HumanInTheLoopMiddleware` get one review for each tool call.
-    - A ``tool_approval`` gets a single review.
+    - A dict of the type ``tool_approval`` gets a single review. A *review* is a request to approve a tool call.
     - Anything else is the prompt of a request for input, which uses the interrupt's response schema if it has one.
     """
     value = interrupt.value
@@ -74,6 +74,7 @@ async def _ask_for_answer(ctx: Context, rules: ApprovalConfig, interrupt: Interr
         return await _review(ctx, rules, value, allowed, schema=None)
     prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
     schema: Any = interrupt.response_schema or {}
+    # This type hands the interrupt's schema to the request, which takes a type and not a schema.
     answer_type: Any = Annotated[JsonValue, WithJsonSchema(_inline_references(schema, schema))] if schema else Any
     return await _wait_for_input(ctx, rules, _shortened(prompt), InterruptAnswer(TypeAdapter(answer_type)))
 
@@ -138,10 +139,13 @@ async def _review(
     prompt = _shortened(action.get("description") or f"Allow {name}?")
     if "respond" in allowed and "approve" not in allowed and "edit" not in allowed:
         return {"type": "respond", "message": await _wait_for_input(ctx, rules, prompt, str)}
+    # None forbids edits.
     edit_schema = (schema or {"type": "object"}) if "edit" in allowed else None
+    # `consent` waits for people. It gets a policy whose only rule is to ask about this tool.
     decision = await consent(ctx, {name: Ask(rules, prompt)}, name, arguments, edit=edit_schema)
     if not decision.allowed:
         return {"type": "reject", "message": decision.reason}
+    # If only editing is permitted, an approval is returned as an edit with unchanged arguments.
     if decision.arguments == arguments and "approve" in allowed:
         return {"type": "approve"}
     return {"type": "edit", "edited_action": {"name": name, "args": decision.arguments}}

@@ -7,6 +7,10 @@ them the key of the first.
 One node may also call several tools, which must not share a key. `NodeCalls` gives each call a *name* that is the same
 in every execution, and the call's key is ``<key of the visit>:<name>``. `steps.py` uses both classes for nodes, and
 `_langchain/tools.py` for tools.
+
+A `RequestedCall` is what a model has asked for. An `_Invocation` is one actual start of a tool or ``@task``, and is
+what gets a name. Middleware that retries makes several invocations for one requested call. A call's *record*
+(`agents/_calls.py`) is stored in the journal while the step runs, so it survives a crash of that step.
 """
 
 from __future__ import annotations
@@ -45,7 +49,7 @@ class Visit:
     Attributes:
         executions: the number of executions so far, including the current one.
         key: the idempotency key; None until the first execution has begun or was found in the journal.
-        is_from_old_release: whether release 0.2.0 may have executed the visit. There, each execution had its own key,
+        is_from_old_release: old releases only: whether 0.2.0 may have executed the visit. Each execution had its own key,
             which all its tools shared.
         guard: notices when an execution no longer asks a question that a person has answered; see
             `skipped_answers.py`.
@@ -89,12 +93,14 @@ class Visit:
             self.guard.note_effect()
             return key
 
+        # From here on, reading the step's `idempotency_key` calls `find_key`.
         step.use_keys(find_key)
         self._replayed_record = None
         return step
 
     def call_record(self, record_id: str) -> CallRecord:
         """Return the stored record of a call in this visit. `record_id` must cover the tool and its arguments."""
+        # The visit's key and `record_id` identify the record, so the tool ("") and the arguments (None) stay empty.
         return CallRecord.in_step(str(self.key).removeprefix(self._key_prefix), record_id, "", None)
 
     def dump(self) -> dict[str, Any]:
@@ -186,16 +192,16 @@ _current_invocation: ContextVar[_Invocation | None] = ContextVar("osprotocol_lan
 
 def _running_invocation() -> _Invocation | None:
     """Return the innermost invocation that is still running in this context, or None."""
-    call = _current_invocation.get()
+    invocation = _current_invocation.get()
     # `_current_invocation` is never reset, because LangChain may report the end of a tool in another context.
-    while call is not None and call.ended.done():
-        call = call.outer
-    return call
+    while invocation is not None and invocation.ended.done():
+        invocation = invocation.outer
+    return invocation
 
 
 def running_call_name() -> str:
     """Return the name of the tool or task call that is running in this context, or "" in a node's own code."""
-    return "" if (call := _running_invocation()) is None else call.name
+    return "" if (invocation := _running_invocation()) is None else invocation.name
 
 
 class NodeCalls(BaseCallbackHandler):
@@ -269,13 +275,14 @@ class NodeCalls(BaseCallbackHandler):
             name = next(name for name in candidates if self._is_free(name, owner, tool=tool, id=id, task=task))
             # A record for a name that is new in this execution means that the tool finished in an earlier one.
             is_repeated = name not in self._by_name and self.visit.call_record(name).fields
-            call = self._by_name[name] = _Invocation(name, _running_invocation(), id, task)
+            invocation = self._by_name[name] = _Invocation(name, _running_invocation(), id, task)
             if owner is not None:
+                # The stored field is called ``keys``, but holds names.
                 owner.record.update(keys=sorted({name, *owner.invocation_names}))
         if is_repeated:
             text = f"the tool {tool!r} had finished, but runs again with the code that calls it"
             warn(f"{text}; use the idempotency key, or make a ToolNode a node of its own", in_steps=True)
-        return call
+        return invocation
 
     def _is_free(self, name: str, owner: RequestedCall | None, *, tool: str, id: str | None, task: str) -> bool:
         """Return whether a new invocation may take a name. `owner` is the requested call that it belongs to, if any.
@@ -315,7 +322,9 @@ class NodeCalls(BaseCallbackHandler):
     def reserve_names(self, tasks: Collection[str]) -> None:
         """Reserve the names of the calls that these LangGraph tasks have made, for the node's next execution."""
         with self._lock:
-            self._task_by_name |= {name: call.task for name, call in self._by_name.items() if call.task in tasks}
+            self._task_by_name |= {
+                name: invocation.task for name, invocation in self._by_name.items() if invocation.task in tasks
+            }
 
     def finished_record_ids(self) -> list[str]:
         """Return the `RequestedCall.record_id` of each finished call whose id is unique.
@@ -340,6 +349,7 @@ class NodeCalls(BaseCallbackHandler):
         self.enter(self.running[run_id])
 
     def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
+        # This record lets `name_call` warn if a later execution runs the finished tool again.
         record = self.visit.call_record(self.running[run_id].name)
         # A requested call commits its result next, which makes this update durable too.
         if current_requested_call.get():

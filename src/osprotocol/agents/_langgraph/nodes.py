@@ -5,7 +5,8 @@ the scheduling, and `NodeStep` in `steps.py` executes or replays each piece of u
 
 In a compiled graph, a node's ``bound`` is the runnable with the user's code, and its ``writers`` run afterward to apply
 the update and follow the edges. An *entrypoint* is a graph of LangGraph's functional API: one function that calls
-tasks. *Hosted code* runs in `ctx.host` outside any step, so a replay executes it again.
+tasks. *Hosted code* runs in `ctx.host` outside any step, so a replay executes it again. A *location* is a string that
+identifies one invocation of a node in every pass (`location_of` in `steps.py`).
 """
 
 from __future__ import annotations
@@ -124,6 +125,7 @@ class GraphRewriter:
         self.has_breakpoints |= bool(graph.interrupt_before_nodes or graph.interrupt_after_nodes)
         message_state_keys = outer_keys | message_keys(graph)
         nodes = {name: self._rewrite_node(graph, name, prefix, message_state_keys) for name in graph.nodes}
+        # Wrap the store and the cache, if the graph has them, so that a replay reads what the first pass read.
         store = graph.store and StepStore(graph.store)
         cache = graph.cache and _StepCache(graph.cache)
         return graph.copy({"nodes": nodes, "store": store, "cache": cache})
@@ -135,6 +137,7 @@ class GraphRewriter:
         edge_numbers = count(1)
         writers = [self._rewrite_edge(writer, full_name, edge_numbers, message_state_keys) for writer in node.writers]
         changes: dict[str, Any] = {"writers": writers}
+        # LangGraph's start node has edges, but no code of the user's.
         if name == START:
             return node.copy(changes)
         if isinstance(node.bound, Pregel):
@@ -150,6 +153,7 @@ class GraphRewriter:
             # timeout. A node with a timeout therefore keeps LangGraph's own delays.
             policies = () if node.timeout else (node.retry_policy or graph.retry_policy)
             if policies:
+                # LangGraph still decides about retries, but retries at once; `NodeStep` waits out the delay.
                 changes["retry_policy"] = without_delays(policies)
             definition = NodeStepSpec(full_name, policies, message_state_keys)
             changes["bound"] = _Async(self._node_invoker(graph, name, prefix, definition))
@@ -166,6 +170,7 @@ class GraphRewriter:
         if isinstance(node, ToolNode):
             definition = replace(definition, tools=node)
             if agent is not None:
+                # `AgentTools` (`handover.py`) runs each call as a step, or outside one if it needs an approval.
                 return AgentTools(
                     run=self._run,
                     name=definition.name,
@@ -192,8 +197,8 @@ class GraphRewriter:
 
         def call(method_name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any) -> Any:
             makes_own_steps = agent_of(graph) is not None and "tools" in graph.nodes and tool_node_of(graph) is None
-            # `_langchain/graphs.py` has already wrapped the node ``tools`` of a subagent that has its own conversation
-            # thread. Such a subagent makes steps like any agent in `ctx.host`.
+            # A subagent with its own conversation thread has come through `_langchain/graphs.py`, which has wrapped its
+            # nodes, so that `tool_node_of` finds none. It makes steps like any agent in `ctx.host`.
             if makes_own_steps:
                 return method(graph, *args, **options)
             return silent_rewriter._call_graph(loop, inner_prefix, method_name, method, graph, *args, **options)
@@ -270,8 +275,10 @@ class GraphRewriter:
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 
         with (
+            # The tasks are located below this node, and are scheduled through `call`.
             setting(parent_location, location_of(config)),
             overriding_config(config, {CALL: call}) as config_with_steps,
+            # Each ``interrupt()`` gets only the answer to its own question.
             Answers(config_with_steps).matching() as task_config,
             intercepting_graphs(partial(self._call_graph, asyncio.get_running_loop(), prefix)),
         ):

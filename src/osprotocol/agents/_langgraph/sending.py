@@ -2,10 +2,11 @@
 
 A model's text is streamed at once as a *draft*. A later node, such as a guardrail, may change or remove the message,
 and the draft is then replaced. Tool results are instead held back until such *filters* have seen them, which is when a
-model reads them or the graph ends. An *answer* is an `AIMessage`.
+model reads them or the graph ends. An *answer* is an `AIMessage`. To *withdraw* a draft makes the readers discard it.
 
 One `GraphTranscript` serves a whole call of a graph, and one `NodeSender` each execution of a node.
-`agents/_transcript.py` has the part that all adapters share.
+The base class `Transcript` (`agents/_transcript.py`) does the sending: `draft` begins a draft, `revise` makes the
+stream show a message in its place, and `fail` withdraws it.
 """
 
 from __future__ import annotations
@@ -73,6 +74,7 @@ class GraphTranscript(Transcript):
 
     def add_result(self, result: ToolMessage, ref: tuple[str, str]) -> None:
         """Hold back a tool result until the filters have seen it. See `NodeSender.settle` for `ref`."""
+        # A result is sent only for a known call, and this call may predate the transcript. Its arguments do not matter.
         self.expect(ModelToolCall(result.tool_call_id, result.name or "", {}), ref)
         self.held_results.append(result)
 
@@ -185,6 +187,7 @@ class NodeSender(BaseCallbackHandler):
                 self.transcript.revise(draft, said_in(message))
 
     def on_llm_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
+        # A cancel is not an `Exception`, and leaves the draft as it is.
         if run_id in self._draft_by_run_id and isinstance(error, Exception):
             self.transcript.fail(self._draft_by_run_id[run_id])
 
@@ -201,6 +204,7 @@ class NodeSender(BaseCallbackHandler):
         received_ids = {_identity_of(message) for message in self._input_messages}
         self._revise_answers(returned, is_sent=is_sent)
         self._remove_answers(returned, is_sent=is_sent)
+        # A returned message with the id of an input message is a filter's new version of that message.
         self.transcript.replace_results(message for message in returned if message.id in received_ids)
         added = [message for message in returned if _identity_of(message) not in received_ids]
         self._add_messages(added, ref, is_sent=is_sent)
@@ -219,6 +223,7 @@ class NodeSender(BaseCallbackHandler):
         for message in returned:
             is_taken_back = isinstance(message, RemoveMessage) and self._is_newest(message.id)
             if is_taken_back and message.id in drafts:
+                # An empty message withdraws the draft.
                 self.transcript.revise(drafts.pop(message.id), StreamedMessage(), is_sent=is_sent)
 
     def _add_messages(self, added: list[BaseMessage], ref: tuple[str, str], *, is_sent: bool) -> None:
@@ -273,10 +278,12 @@ class NodeSender(BaseCallbackHandler):
 
 
 def _untapped(run_id: Any, output: Any) -> Any:
+    """Return a stream unchanged. LangChain passes its streams through a handler's ``tap_output`` methods."""
     return output
 
 
 def _identity_of(message: BaseMessage) -> str | int:
+    """Return a message's id, or the identity of the object if it has no id yet."""
     return message.id or id(message)
 
 

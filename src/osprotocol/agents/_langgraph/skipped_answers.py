@@ -22,7 +22,7 @@ _REJECTION = re.compile(r"\b(no|false|reject\w*|den(y|ied)|declined?)\b", re.IGN
 
 
 class AnswerGuard:
-    """Watches the executions of one `Visit` (see `keys.py`) for an ignored answer.
+    """Watches all executions of one node or tool for an ignored answer. Their `Visit` (`keys.py`) owns the guard.
 
     During an execution, `note_effect` is called before each effect, and `dump` at the end. `load` then gets the step's
     result, also on replay.
@@ -41,6 +41,7 @@ class AnswerGuard:
         self._asking_record: PastOperation | None = None
         self._effect_count = 0
         self._effect_count_at_interrupt: int | None = None
+        # Calling `list` returns the empty list.
         self.unused_answers: Callable[[], list[Any]] = list
 
     def note_effect(self) -> None:
@@ -53,7 +54,10 @@ class AnswerGuard:
             self._stop("It was stopped before its next tool call or idempotency key. Restore the question")
 
     def dump(self, *, is_interrupted: bool) -> dict[str, Any]:
-        """Return the fields to store in the result of an execution."""
+        """Return the fields to store in the result of an execution, which `load` reads.
+
+        They are ``effects_so_far`` after an interrupt, and ``skipped`` if the execution ended and ignored its answer.
+        """
         if is_interrupted:
             return {"effects_so_far": self._effect_count}
         return {"skipped": True} if self._is_skipping() else {}
@@ -63,9 +67,11 @@ class AnswerGuard:
 
         `record` is the execution's record in the journal if it was replayed, and None if it was just executed.
         """
+        # `may_skip_answer` is True once a person has accepted that the answer is ignored.
         if fields.get("skipped") and self._asking_record is not None and not self._asking_record.may_skip_answer:
             self._stop("It has run, so check its effects; nothing after it has. Cancel the run")
         self.unused_answers = list  # The old function would keep the execution's state in memory.
+        # Prepare for the next execution. A record does not count if a retry of the run has freed its position.
         is_kept = record is not None and record.is_position_kept
         self._asking_record = record if is_kept else None
         self._effect_count = 0
@@ -94,4 +100,5 @@ class AnswerGuard:
             f"{asking.name!r} no longer calls the interrupt() that a person has answered. {advice}, "
             f"or answer 'accept' to continue without that answer."
         )
+        # The first argument tells people what the code does in place of asking.
         asking.stop_for_skipped_answer("no interrupt()", text)

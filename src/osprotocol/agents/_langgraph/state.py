@@ -5,6 +5,10 @@ produce other ids, so `with_input_ids` and `with_message_ids` assign them first,
 
 Nodes also often return objects that they were given, such as the whole conversation. `with_state_references` replaces
 those with references so that they are not stored again, and `resolve_state_references` resolves the references.
+
+A *key* is the name of a field of the graph's state. An *update* is what a node returns to change the state, and a key's
+*reducer* is the function that merges the update in. `kind_of` calls an object with fields, such as a dataclass or a
+pydantic model, a ``record``, and an immutable scalar an ``atom``.
 """
 
 from __future__ import annotations
@@ -49,6 +53,7 @@ def message_keys(graph: Any) -> frozenset[str]:
     """
     keys = set()
     for key, channel in graph.channels.items():
+        # LangGraph's kinds of channels keep their reducer under different attributes.
         reducer = getattr(channel, "operator", None) or getattr(channel, "reducer", None)
         reducer = reducer.func if isinstance(reducer, partial) else reducer
         code = getattr(reducer, "__code__", None)
@@ -71,13 +76,14 @@ def with_input_ids(graph_input: Any, keys: frozenset[str], location: str) -> Any
     """
     proposed_ids: list[str] = []
 
-    def note(id: str | None) -> str:
+    def collect_id(id: str | None) -> str:
         proposed_ids.append(id or random_uuid())
         return proposed_ids[-1]
 
     # The first walk only collects an id for each message. The journal keeps those of the first pass, and the second
     # walk assigns them.
-    _with_ids(graph_input, keys, note, copies=True)
+    _with_ids(graph_input, keys, collect_id, copies=True)
+    # `remembered` records the ids, or returns those that an earlier pass has recorded.
     recorded_ids = iter(remembered("message-ids", location, lambda: proposed_ids) if proposed_ids else ())
 
     def assign(id: str | None) -> str:
@@ -192,7 +198,8 @@ def resolve_state_references(result: Any, state: Any) -> Any:
 def digest_of(value: Any, *, as_shown: bool = False) -> str:
     """Return a digest of data that ignores the random ids of its messages.
 
-    With `as_shown`, live objects are included by their ``repr``, without memory addresses.
+    With `as_shown`, objects that are not plain data are included by their ``repr``, without memory addresses. That is
+    for comparing the questions of interrupts as people see them.
     """
 
     def stable(part: Any) -> Any:

@@ -9,7 +9,8 @@ An interrupt ends the step. After the answer, LangGraph executes the node again 
 `Visit` (see `keys.py`) spans all these executions.
 
 A *task* is LangGraph's unit of scheduling: one invocation of a node or of a ``@task`` function. An *inner graph* is a
-graph that the code calls inside its step. Start reading at `NodeStep.result`.
+graph that the code calls inside its step. A *location* identifies a task in every pass; see `location_of`. The
+*transcript* and a *sender* (`sending.py`) stream the output of models. Start reading at `NodeStep.result`.
 """
 
 from __future__ import annotations
@@ -251,6 +252,7 @@ class NodeStep:
         `user_call` has the user's function and its arguments, from which the step's limit computes its key.
         """
         settings = StepSettings(**self._definition.settings)
+        # The timeout applies to each model or tool call, so it is not an option of the step. The text is for errors.
         timeout = timeout_of(settings.pop("timeout", None), "Durable.timeout")
         settings = with_declared_options(settings, user_call.function)
         if self._name in self._run.at_most_once:
@@ -260,6 +262,7 @@ class NodeStep:
 
         state_by_key = {} if self._definition.is_edge else parts_of_state(self._state)
         shared = self._tracked_objects(state_by_key)
+        # Choose the idempotency key. The location serves as the step's identity, here and in `as_step`.
         self._visit.prepare(self._name, self._location, has_tools=True)
 
         step_sender = recorded = None
@@ -274,6 +277,7 @@ class NodeStep:
                 self._name,
                 self._location,
                 partial(self._execute, shared, step_sender, timeout),
+                # The codec stores these lists with the outcome, and fills them again on replay.
                 codec=EffectsCodec(**self._effects),
                 settings=settings,
                 raises=(Exception,),
@@ -290,6 +294,7 @@ class NodeStep:
 
         if not isinstance(outcome, dict) or not outcome.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
             return outcome  # After a crash in an at-most-once step, a person has supplied its result.
+        # This adopts the stored idempotency key, and stops the run if the code has ignored a person's answer.
         self._visit.load(outcome)
         if step_sender is not None and recorded is not None and self._is_replayed:
             self._catch_up_transcript(step_sender, recorded, outcome)
@@ -335,6 +340,7 @@ class NodeStep:
         if _INTERRUPTS in outcome:
             self._note_results(outcome.get("finished", ()))
             self._raise_interrupts(outcome[_INTERRUPTS])
+        # The stored update refers to the input state instead of copying it. `note_result` keeps it in case of a cancel.
         return note_result(self._config, resolve_state_references(outcome[_UPDATE], self._state))
 
     def _note_results(self, record_ids: Sequence[str]) -> None:
@@ -403,7 +409,9 @@ class NodeStep:
                     NodeTools(self._name, self._calls, answers, shared, self._send, self._effects, sibling_executions),
                 ),
             ):
+                # The guard (`skipped_answers.py`) notices code that no longer asks the question that was answered.
                 self._visit.guard.unused_answers = answers.unused
+                # After an interrupt, `joining_tools` waits for the node's other running tools.
                 result = await joining_tools(self._invoke(self._state, config))
         except GraphInterrupt as interruption:
             return self._interrupted_outcome(interruption.args[0])
@@ -461,9 +469,11 @@ class NodeStep:
         """Add the checkpoints of inner graphs to the effects, and the progress too if the node has not finished."""
         saver_writes = [] if self._saver is None else self._saver.writes_for_replay(is_finished=is_finished)
         self._effects["checkpoints"] += map(_VALUES.dump, saver_writes)
+        # An inner graph does not repeat its finished tasks, so no other call may take their calls' keys.
         self._calls.reserve_names(writing_task_ids(saver_writes))
         if is_finished:
             return
+        # The caller is an empty string if the node's own code got the answer.
         has_tool_with_answer = any(self._progress.caller_by_answer_index.values())
         if saver_writes or self._progress.tasks or has_tool_with_answer:
             self._effects["progress"].append(self._progress.dump())
@@ -471,6 +481,7 @@ class NodeStep:
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
         """Record the code's direct writes to the state, and pass all writes on to LangGraph."""
         if user_writes := state_writes(writes):
+            # `note_for_call` also adds the writes to the record of a running tool call, and returns them.
             self._effects["sent"].append(note_for_call("sent", _VALUES.dump(user_writes)))
         self._configurable[SEND](writes)
 

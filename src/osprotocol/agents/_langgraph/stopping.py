@@ -2,7 +2,11 @@
 
 A *turn* is one call of the graph on a checkpointer's thread. A cancel may leave a model's tool calls without results,
 and providers reject such a conversation. So `save_stopped` adds the results that are known, and an error result for
-each other call, before it writes the thread. The steps of the graph report their results to `note_result` beforehand.
+each other call, before it writes the thread.
+
+LangGraph saves the result of a *task*, one invocation of a node, only after the task's edges have run. So the steps
+report their results to `note_result` at once. `thread` is the call's `ThreadSaver` (`threads.py`), and a *state key*
+names a list of messages in the graph's state.
 """
 
 from __future__ import annotations
@@ -37,36 +41,44 @@ def note_result(config: Any, result: Any) -> Any:
 async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     """Complete the conversation of a cancelled graph and write its thread, if the graph uses a `ThreadSaver`."""
     thread = graph.checkpointer
-    keys = message_keys(graph)
+    state_keys = message_keys(graph)
+    # Without a `latest_config`, the call has written nothing.
     if not (isinstance(thread, ThreadSaver) and thread.latest_config):
         return
+    # Skip the save if the cancel only ends this pass, as in parking, or if an old release went on without it.
     if not should_save_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
         return
     state = await graph.aget_state(thread.latest_config)
     messages_by_key = {
-        key: messages for key in keys if (messages := await _closing_messages(graph, state, key, thread))
+        state_key: messages
+        for state_key in state_keys
+        if (messages := await _closing_messages(graph, state, state_key, thread))
     }
-    has_returned_messages = any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks)
+    has_returned_messages = any(
+        isinstance(task.result, dict) and state_keys & task.result.keys() for task in state.tasks
+    )
     if messages_by_key or has_returned_messages:
         # New input would discard what the finished tasks have written, unless it is part of a checkpoint. An empty
         # update as `END` makes such a checkpoint.
         config = await graph.aupdate_state(thread.latest_config, None, as_node=END)
         if messages_by_key:
+            # Append the closing messages as writes, and make a second checkpoint that includes them.
             await thread.aput_writes(config, list(messages_by_key.items()), _NO_TASK)
             await graph.aupdate_state(thread.latest_config, None, as_node=END)
     await thread.save(is_stopped=True)
 
 
 async def _closing_messages(
-    graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: ThreadSaver
+    graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, state_key: str, thread: ThreadSaver
 ) -> list[Any]:
     """Return the messages to append under a state key, so that every tool call has a result.
 
-    These are the messages of unfinished subgraphs if there are any, or else the missing tool results.
+    These are the first of the following that exist: the messages of unfinished subgraphs, the missing results of the
+    conversation's last tool calls, or a model's response that is not yet in the state, with error results.
     """
-    if subgraph_messages := await _subgraph_messages(graph, state, key, thread):
+    if subgraph_messages := await _subgraph_messages(graph, state, state_key, thread):
         return subgraph_messages
-    messages = state.values.get(key, ())
+    messages = state.values.get(state_key, ())
     returned = (message for task in state.tasks for message in messages_in(thread.results.get(task.id)))
     noted_messages = [message for message in returned if isinstance(message, AIMessage | ToolMessage)]
     result_by_call_id = {
@@ -86,25 +98,26 @@ async def _closing_messages(
 
 
 async def _subgraph_messages(
-    graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: ThreadSaver
+    graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, state_key: str, thread: ThreadSaver
 ) -> list[Any]:
     """Return the messages that unfinished subgraphs, such as agents, would have added to the conversation so far."""
-    written_ids = _ids_in(state.values.get(key, ()))
+    written_ids = _ids_in(state.values.get(state_key, ()))
     added = []
     for task in state.tasks:
         # Only the copies that `nodes.py` makes for `run_graph` have the attribute `subgraph`.
         subgraph = getattr(graph.nodes[task.name].bound, "subgraph", None) if task.state else None
+        # Skip finished tasks, ordinary nodes, and subgraphs that were compiled to keep no checkpoints.
         if task.result or subgraph is None or subgraph.checkpointer is False:
             continue
-        if key in message_keys(subgraph) and key in subgraph.output_channels:
+        if state_key in message_keys(subgraph) and state_key in subgraph.output_channels:
             configurable = {**task.state["configurable"], CONFIG_KEY_CHECKPOINTER: thread.in_memory}
             subgraph_state = await subgraph.aget_state({"configurable": configurable})
             added += [
                 message
-                for message in subgraph_state.values.get(key, ())
+                for message in subgraph_state.values.get(state_key, ())
                 if getattr(message, "id", None) not in written_ids
             ]
-            added += await _closing_messages(subgraph, subgraph_state, key, thread)
+            added += await _closing_messages(subgraph, subgraph_state, state_key, thread)
     return added
 
 

@@ -35,11 +35,13 @@ class AskingForUsage:
     """A mixin that requests usage in a model's streams, and repeats a request without it if the server rejects that.
 
     It overrides LangChain's innermost streaming methods, so callbacks and caches see one unchanged request.
+    `UsageRequest` (`agents/_usage.py`) tries the stream with usage first, and falls back to the plain stream.
     """
 
     __slots__ = ()
 
     def _astream(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
+        # The copy has this mixin too. It does not recurse further, because its field is set.
         plain_stream = partial(super()._astream, *args, **kwargs)  # type: ignore[misc]
         if (model_with_usage := _copy_with_usage(self, kwargs)) is None:
             return plain_stream()
@@ -84,6 +86,7 @@ def would_lose_usage(serialized: Mapping[str, Any], options: Mapping[str, Any]) 
         return False
     # LangChain describes a model that is not serializable by its ``repr`` instead of its ``kwargs``.
     fields_text = str(serialized.get("kwargs") or serialized.get("repr"))
+    # If the field appears, the user has set it.
     if _FIELD in fields_text or _RESPONSES_API.search(fields_text):
         return False
     class_name = serialized.get("id", [""])[-1]

@@ -8,7 +8,8 @@ must start from the state that the first pass saw, and must not append to the th
 3. `ThreadSaver.save` records them in the step ``thread.checkpoints``, and the step ``thread.write`` writes those
    recorded checkpoints to the user's checkpointer.
 
-`run_graph` and `_langchain/graphs.py` create a `ThreadSaver` for each call.
+`run_graph` and `_langchain/graphs.py` create a `ThreadSaver` for each call. A *task* is one invocation of a node, and a
+*namespace* holds the checkpoints of one graph or subgraph; `checkpoints.py` has LangGraph's other terms.
 """
 
 from __future__ import annotations
@@ -102,7 +103,8 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
 
     Attributes:
         id: a random id of this call that is the same in every pass; None until the first read.
-        interrupts: the interrupts at which the call has stopped, by the path of their task.
+        interrupts: the interrupts at which this call has stopped, by the path of their task.
+        questions: the `Questions` of every thread that this pass has read, and not only of this thread.
         results: what the steps of each task have returned, by task id. `stopping.py` needs this after a cancel, because
             LangGraph saves a task's result only after its edges have run.
         _token: a string that identifies the user's checkpointer object; see `agents/_object_tokens.py`.
@@ -233,10 +235,11 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
             return {"id": random_uuid(), "log": log.dump()}
 
         # The thread id must not identify the step, because the code may generate a random one in each pass.
-        call = None if self.id is None else {"id": self.id, "namespace": namespace}
+        # So the first read is recognized by its `content` alone, and later reads by the id that it has recorded.
+        step_identity = None if self.id is None else {"id": self.id, "namespace": namespace}
         content = [str(self._configurable["thread_id"]), self._content]
         if is_hosted():
-            outcome = await as_step("thread.read", call, body, raises=(Exception,), content=content)
+            outcome = await as_step("thread.read", step_identity, body, raises=(Exception,), content=content)
         else:
             outcome = await body()
         self.id = self.id or outcome["id"]
@@ -267,18 +270,20 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         if not self._log.entries:
             return None
         journaled_values = self._journaled_values
-        call = [self.id, "failed"] if has_failed else self.id
+        step_identity = [self.id, "failed"] if has_failed else self.id
         interrupts = [
             interrupt for _, task_interrupts in sorted(self.interrupts.items()) for interrupt in task_interrupts
         ]
 
+        # The prefix of a stopped turn tells a retry of the run that the step undoes nothing.
         def named(name: str) -> str:
             return stopped_turn_name(name) if is_stopped else name
 
         async def record() -> dict[str, Any]:
             return {"log": self._log.dump(journaled_values), "interrupts": [interrupt.id for interrupt in interrupts]}
 
-        recorded = await as_step(named("thread.checkpoints"), call, record)
+        # Use the recorded log from here on. On replay, it is that of the first pass, and not `self._log`.
+        recorded = await as_step(named("thread.checkpoints"), step_identity, record)
         log = CheckpointLog(self.serde, recorded["log"]["entries"], journaled_values | recorded["log"]["values"])
         # The saved thread has the interrupt ids of the first pass. Give those to the caller's interrupt objects, and
         # keep the mapping for `with_saved_interrupt_ids`.
@@ -291,7 +296,7 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
             await self._write(log)
             return self._thread_key
 
-        written_thread_key = await as_step(named("thread.write"), call, write, raises=(Exception,))
+        written_thread_key = await as_step(named("thread.write"), step_identity, write, raises=(Exception,))
         # A replayed write may have gone to another checkpointer object or thread, such as one that was in memory before
         # a restart.
         went_elsewhere = written_thread_key != self._thread_key
@@ -329,7 +334,10 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         return Command(graph=graph_input.graph, update=graph_input.update, resume=resume, goto=graph_input.goto)
 
     def suspend(self) -> None:
-        """Note that the call's stream is yielding a chunk. The code may now read the thread, or abandon the stream."""
+        """Note that the call's stream is yielding a chunk. Nothing is paused.
+
+        Until `proceed`, another call that reads this thread first calls `write_unfinished`, to see the progress.
+        """
         self._pass_state.suspended.append(self)
 
     def proceed(self) -> None:
@@ -339,6 +347,7 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
     async def write_unfinished(self) -> None:
         """Write the checkpoints so far without a step, unless the thread has newer ones, as it does on replay."""
         ids = {entry["id"] for log in (*self._read_logs, self._log) for entry in log.entries}
+        # A newest checkpoint that this call does not know is from an earlier pass or from another call.
         if self._log.entries and await self._head_id() in (None, *ids):
             await self._write(self._log)
 
@@ -359,4 +368,5 @@ class ThreadSaver(BaseCheckpointSaver[Any]):
         await log.apply(self.saver, self._configurable)
 
     def _config(self, namespace: str, id: str | None) -> dict[str, Any]:
+        """Return the config that selects a checkpoint of the thread. An `id` of None selects the newest."""
         return {"configurable": {**self._configurable, "checkpoint_ns": namespace, "checkpoint_id": id}}

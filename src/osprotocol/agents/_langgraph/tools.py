@@ -102,7 +102,7 @@ class NodeTools:
         """Run a copy of a `ToolNode` whose calls go through `_run_or_skip`. If one call raises, wait for the others."""
         node_copy = copy.copy(node)
         call_indexes = count()
-        tasks: set[Any] = set()
+        asyncio_tasks: set[Any] = set()
 
         # `ToolNode` calls this for every tool call before it awaits any. It is not async, so all finished calls are
         # known before the first tool runs.
@@ -111,7 +111,8 @@ class NodeTools:
             call = self._find_call(record_id, tool_call)
             server = server_of(node.tools_by_name.get(tool_call["name"]))
             run_tool = partial(node._arun_one, tool_call, *args)
-            return self._run_or_skip(call, partial(call_checking_session, server, run_tool), state, tasks)
+            # For an MCP tool, `call_checking_session` warns if the session with its server is not the earlier one.
+            return self._run_or_skip(call, partial(call_checking_session, server, run_tool), state, asyncio_tasks)
 
         node_copy._arun_one = begin
         # `afunc` is bound to the original node, so bind it again to the copy.
@@ -119,7 +120,7 @@ class NodeTools:
         try:
             return await node_copy.ainvoke(state, config)
         except Exception:
-            await asyncio.gather(*tasks - {asyncio.current_task()}, return_exceptions=True)
+            await asyncio.gather(*asyncio_tasks - {asyncio.current_task()}, return_exceptions=True)
             raise
 
     def _find_call(self, record_id: str, tool_call: Any) -> RequestedCall:
@@ -141,17 +142,18 @@ class NodeTools:
         return call
 
     async def _run_or_skip(
-        self, call: RequestedCall, run: Callable[[], Awaitable[Any]], state: Any, tasks: set[Any]
+        self, call: RequestedCall, run: Callable[[], Awaitable[Any]], state: Any, asyncio_tasks: set[Any]
     ) -> Any:
         """Return the recorded result of a finished call, or else call `run` and commit the result to the record.
 
-        `tasks` collects the asyncio tasks of all calls, so that `_invoke` can wait for them.
+        `asyncio_tasks` collects the asyncio tasks of all calls, so that `_invoke` can wait for them.
         """
-        tasks.add(asyncio.current_task())
+        asyncio_tasks.add(asyncio.current_task())
         # The first call to get here repeats the changes of all skipped calls, in the order in which they finished.
         skipped, self._skipped = self._skipped, []
         for skipped_call in sorted(skipped, key=lambda skipped_call: skipped_call.record.fields["order"]):
             self._repeat_effects(skipped_call)
+        # An in-memory store is empty after a restart, so give it the writes of the skipped calls again.
         if isinstance(store := get_runtime().store, StepStore):
             await store.restore(self.effects["writes"])
         if call.is_finished:
@@ -164,6 +166,9 @@ class NodeTools:
                 change_tracker.begin(call.record_id)
         with setting(current_requested_call, call):
             result = await run()
+        # `_find_call` and `_repeat_effects` read these fields in a later execution. ``used`` has the answers, writes
+        # and numbers that the call has used (`note_for_call` in `keys.py`), and ``order`` its rank among the finished
+        # calls.
         committed = call.record.commit(
             result=_VALUES.dump(with_state_references(result, state)),
             used=call.used,
@@ -176,6 +181,7 @@ class NodeTools:
             execution=self.calls.visit.executions,
         )
         call.is_finished = True
+        # Return only once the result is durable.
         await asyncio.wrap_future(committed)
         return result
 
@@ -188,6 +194,7 @@ class NodeTools:
         - After an interrupt, LangGraph has reset the state, but the context still has its changes.
         - When LangGraph's retry policy repeats the node, the objects still have all changes.
         """
+        # The visit spans all executions of this node, and counts them.
         visit = self.calls.visit
         info = get_runtime().execution_info
         is_first_try = info is not None and info.node_attempt == 1
@@ -199,8 +206,10 @@ class NodeTools:
         for name, changes in call.record.fields["changes"].items():
             was_reset = is_first_try and name.startswith("state")
             if is_lost or was_reset:
+                # With `has_displaced_steps`, the tracker warns if the changes overwrite other values.
                 self._trackers[name].apply(changes, has_displaced_steps=is_lost)
         for writes in call.used.get("sent", ()):
             self.send(_VALUES.load(writes))
+        # Count the skipped call's effects, by which the guard tells whether the node has gone past its question.
         for _ in call.used.get("effects", ()):
             visit.guard.note_effect()

@@ -61,12 +61,15 @@ class GraphCodec(StepCodec[Any]):
                 return {name: self.load(element) for name, element in data["items"].items()}
             case "value":
                 return load_tagged(data["value"])
+            # A dict without a tag is an ordinary dict.
             case _:
                 return {name: self.load(element) for name, element in data.items()}
 
 
 class EffectsCodec(GraphCodec):
     """The codec for one step that returns a dict. It stores the step's side effects with its result or its error.
+
+    For example, ``EffectsCodec(writes=[w])`` stores ``{"result": 1}`` as ``{"result": 1, "effects": {"writes": [w]}}``.
 
     Args:
         **effects: lists of JSON data, which are shared with the caller. The step appends to them, and loading its
@@ -112,6 +115,7 @@ def _dump(value: Any, path: str) -> Any:
         dumped_by_name = {name: _dump(element, f"{path}.{name}") for name, element in value.items()}
         # A dict that happens to have the tag's key is wrapped, so that it is not mistaken for a tagged value.
         return {_TAG_KEY: "dict", "items": dumped_by_name} if _TAG_KEY in dumped_by_name else dumped_by_name
+    # A message of a subclass, or with fields that are not plain JSON, is left to `_dump_other`.
     if kind in _MESSAGE_CLASSES and _is_json(data := dict(value)):
         return {_TAG_KEY: "message", "type": value.type, "data": data}
     if kind is Command:
@@ -133,6 +137,7 @@ def _is_json(value: Any) -> bool:
         return all(type(name) is str and _is_json(element) for name, element in value.items())
     if type(value) is list:
         return all(map(_is_json, value))
+    # `dump_tagged` returns the same object if that needs no tag.
     return value is None or (type(value) in (str, int, float, bool) and dump_tagged(value) is value)
 
 
