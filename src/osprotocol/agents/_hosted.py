@@ -7,6 +7,11 @@ journals of old releases replayable. Most are thin wrappers around `_runtime/ada
 
 The *workflow's own code* is all code in a run that is not inside a step. The parameters `name`, `call` and `content`
 identify a step throughout this file; `as_step` explains them.
+
+A *record* is what the journal has of an operation. A retry of the run *undoes* the records of what it executes again,
+but may reuse some of them. The lookups are about the operation that the current task would call next, so use them
+before `as_step`: `is_recorded` ignores undone records, `record_of` includes them, and `step_records` returns what
+would be replayed or reused.
 """
 
 from __future__ import annotations
@@ -100,6 +105,7 @@ def _definition_of(function: object) -> StepDefinition | None:
         return function._step
     # Read the attribute only from real functions, because a callable object may have its own `__getattr__`.
     is_function = inspect.isfunction(function) or inspect.ismethod(function)
+    # `@step` puts its definition under this attribute.
     return getattr(function, "__osp_step__", None) if is_function else None
 
 
@@ -116,6 +122,7 @@ def workflow_context() -> Context | None:
         return None
     if current_host() is None:
         advice = "write 'await ctx.host(...)' around its call"
+        # `misused` notes the error, so that the run fails even if the framework catches it.
         raise current_code.misused(WorkflowDefinitionError("agent", f"runs in a workflow without ctx.host; {advice}"))
     return current_code.context
 
@@ -265,6 +272,7 @@ def is_recorded(name: str, call: object, content: Any = None) -> bool:
 def record_of(name: str, call: object, content: Any = None) -> PastOperation | None:
     """Return the record of the step that `as_step` would make, even if a retry has undone it, or else None."""
     host = _host()
+    # A shortcut: without `past_names`, no earlier pass has recorded anything in this host.
     if host is None or not host.past_names:
         return None
     return host.find(NextCall.of_step(step_name(name), call, content))
@@ -289,6 +297,7 @@ def should_save_stopped_turn(name: str, call: object) -> bool:
     of those releases are kept from the run.
     """
     host = _host()
+    # `is_gone` means that the run was parked, or that another worker has claimed it.
     if host is None or host.run.is_gone:
         return False
     if is_replaying() and not (is_recorded(name, call) or takes_new_path([name, call])):
@@ -319,15 +328,15 @@ def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str,
         for past_name in past_names
         if past_name.startswith(prefix) and not past_name.removeprefix(prefix).startswith(others)
     ]
-    name_by_event = {}
+    name_by_event_number = {}
     if suffixed_names:
         for candidate in (*suffixed_names, step_name(name)):
             if record := host.find(NextCall.of_step(candidate, call)):
-                name_by_event[record.event_number] = candidate
+                name_by_event_number[record.event_number] = candidate
     # An old worker would look for the new step under the suffixed name, so keep such workers from the run.
-    if suffix and not name_by_event:
+    if suffix and not name_by_event_number:
         host.run.require_format(STABLE_REPLAY)
-    return name_by_event[min(name_by_event)] if name_by_event else name
+    return name_by_event_number[min(name_by_event_number)] if name_by_event_number else name
 
 
 def is_host_recorded(key: str | None) -> bool:

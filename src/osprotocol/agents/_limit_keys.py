@@ -3,7 +3,8 @@
 In ``Limit(key=lambda customer: customer)``, the user expects the key function to get the tool's arguments. But the step
 that an adapter makes has other arguments, and it waits for the limit before the framework has parsed the model's JSON.
 So this module works out what the tool will get, with defaults, conversions and injected values, and passes that to the
-key function. `_limits.py` calls `key_of_call`.
+key function. `_limits.py` calls `key_of_call`. `_BoundArguments` computes the tool's arguments, and
+`_call_key_function` picks those that the key function takes.
 """
 
 from __future__ import annotations
@@ -48,7 +49,10 @@ class UserCall(NamedTuple):
 
 
 def key_of_call(key_of: Callable[..., Any], call: UserCall) -> Any:
-    """Call the key function `key_of` with the arguments of a call, and return the key."""
+    """Call the key function `key_of` with the arguments of a call, and return the key.
+
+    An error of the key function is raised, unless the call's arguments are invalid; see `_KEY_OF_INVALID_CALLS`.
+    """
     arguments = _BoundArguments(call)
     try:
         return _call_key_function(key_of, arguments)
@@ -66,6 +70,7 @@ class _BoundArguments:
         by_name: the values, including defaults, in the order of the function's parameters.
         injected_names: the names of the values that come from the framework.
         are_valid: whether no required argument is missing and all values fit their types.
+        _properties: the JSON Schema of each argument that the model writes, by name. Only these are converted.
     """
 
     def __init__(self, call: UserCall) -> None:
@@ -80,9 +85,11 @@ class _BoundArguments:
         positional = (parameter.name for parameter in parameters if parameter.kind in _POSITIONAL)
         passed_by_name = dict(zip(positional, call.args, strict=False)) | self._with_schema_defaults()
         if call.function is not None:
+            # An annotation that cannot be resolved is left out, and counts as `Any`.
             types = Annotations(call.function).resolvable(*(parameter.name for parameter in parameters))
             for parameter in parameters:
                 self._add(parameter, types.get(parameter.name, Any), passed_by_name)
+        # Add the arguments that no named parameter takes. Without a function, that is all of them.
         self.by_name |= {name: value for name, value in passed_by_name.items() if name not in self.by_name}
         # Check this after adding the defaults, because a strict schema also requires the parameters that have one.
         self.are_valid &= all(name in self.by_name for name in self._required)

@@ -28,6 +28,7 @@ def limit_of_step(limit: Any, name: str, call: UserCall) -> Any:
     if not isinstance(limit, Limit):
         return limit
     key_of = limit.key_of
+    # `key_of` is set if the user's key is a function. The ignored argument is the `call` that `as_step` got.
     key = limit.key if key_of is None else lambda _: key_of_call(key_of, call)
     return Limit(
         limit.runs, limit.starts, key=key, name=limit.name or name, when_full=limit.when_full, per_ms=limit.per_ms
@@ -63,9 +64,10 @@ class LimitGuard:
         step = as_agent_step(_running_step())
         assert step is not None
         self._step_name = step.name
+        # The step keeps this guard as `on_limited_call`, and calls it before each direct call of a limited step.
         step.watch_limited_calls(self)
         result = await body()
-        # The framework has caught the error and turned it into a result. A retry of the run would reuse that result.
+        # If there is an error here, the framework has turned it into a result, which a retry of the run would reuse.
         if self.error is not None:
             raise self.error
         return result
@@ -114,6 +116,7 @@ def reject_limit(tool: str, limit: Limit | None, reason: str) -> None:
 
 
 def _running_step() -> CurrentStep | None:
+    """Return the executing step, or None. This repeats `running_step` of `_hosted.py`, which imports this module."""
     running_code = running.get()
     return running_code if isinstance(running_code, CurrentStep) else None
 

@@ -2,12 +2,15 @@
 
 The SDK runs input guardrails before a tool and output guardrails after it. Each one allows the call, replaces its
 output with a message (``reject_content``), or fails the agent (``raise_exception``). Guardrails are not steps, so a
-replay runs them again, but `Guards` in `agents/_guards.py` returns the decision of the first pass.
+replay runs them again, but `Guards.run` (`agents/_guards.py`) returns the decision of the first pass. It keeps that in
+the field ``guards`` of the call's *record*, which is stored in the journal (`agents/_calls.py`).
 
-A rejection is also stored in the call's record as ``[guardrail name, message]``, under ``input`` or ``output
-<digest>``. `tools.py` reads it through the last three functions, so that it holds even if a deploy removes the
-guardrail. An *objection* is a rejection on replay of a call that was first allowed. It blocks the call only if the call
-has no result yet.
+A *rejection* is a ``reject_content``. It is also stored as ``[guardrail name, message]``, in the field ``input`` or
+``output <digest>``, so that it holds even if a deploy removes the guardrail. An *objection* is a guardrail's refusal on
+replay of a call that it first allowed. It blocks the call only if the call has not begun.
+
+For each call, `tools.py` uses `earlier_rejection` first, `objection_to` after the policy, and `as_filtered` on the
+output.
 """
 
 from __future__ import annotations
@@ -31,6 +34,7 @@ class _GuardrailRun(Guards):
         return dict(result.behavior)
 
     def load(self, data: Any) -> Any:
+        # None is the ``output_info``.
         return ToolGuardrailFunctionOutput(None, data)
 
     def is_failure(self, answer: Any) -> bool:
@@ -54,6 +58,7 @@ def _recorded(run: Callable[..., Any]) -> Any:
         call = ToolCall.from_text(data.context.tool_name, data.context.tool_call_id, data.context.tool_arguments)
         record, is_input = scope.record_of(call), isinstance(guardrail, ToolInputGuardrail)
 
+        # Run the real guardrail, and note any refusal for `objection_to`.
         async def ask() -> Any:
             try:
                 decision = await run(guardrail, data)
@@ -63,9 +68,10 @@ def _recorded(run: Callable[..., Any]) -> Any:
             if not is_input or decision.behavior["type"] == "allow":
                 return decision
             scope.objections[call.id] = decision.behavior.get("message", BLOCKED)
-            # The call has passed its guardrails before if it has begun, or if the policy has judged it after them. A
-            # granted call was judged before them. Let such a call continue, so that its steps replay; `objection_to`
-            # blocks it if there is nothing to replay.
+            # The call has passed its guardrails before if it has begun (it has an idempotency key), or if the policy
+            # has judged it after them (it has ``verdicts``). A granted call was judged before them, so its verdict
+            # proves nothing. Let a call that has passed continue, so that its steps replay; `objection_to` blocks it if
+            # there is nothing to replay.
             has_passed = record.key is not None or ("verdicts" in record.fields and not scope.is_granted(call))
             return ToolGuardrailFunctionOutput.allow(decision.output_info) if has_passed else decision
 

@@ -3,6 +3,9 @@
 During `run_agent`, the SDK gets a proxy whenever it reads a model or a model provider; see `proxies.py`. The proxy runs
 the request as the step ``<agent>.model``, charges its tokens to the run's budget, and streams its text if that is
 enabled. The codecs at the end store responses as the provider sent them.
+
+In a proxy, `_target` is the real model or provider, and `_scope` is the state of the agent's run (`scope.py`). The
+scope's *transcript* remembers what was streamed, as one *draft* per response (`agents/_transcript.py`).
 """
 
 from __future__ import annotations
@@ -110,6 +113,7 @@ class _ModelInSteps(Proxy):
         """
         if is_old_journal():
             raise InvalidOptionError("on_stream", "was not possible in the release that began this run")
+        # The scope of an inner agent streams nothing until the SDK asks for a stream.
         self._scope.transcript.stream = self._scope.options.streams
 
         async def ask() -> list[Any]:
@@ -125,20 +129,23 @@ class _ModelInSteps(Proxy):
 
         Return what `request` returns, which is a `ModelResponse` or a list of stream events.
         """
+        # Raise any earlier error about an unsupported tool, which the SDK may have swallowed.
         self._scope.options.raise_rejection()
         name, settings = self._scope.step_name("model", None), self._scope.options.model
         scope, transcript = self._scope, self._scope.transcript
+        # Forget the previous request's drafts, so that the list shows below whether this step has made a draft.
         transcript.unsettled.clear()
         # Requests follow one another, so their steps need nothing but the name to identify them, hence the None.
-        recorded = record_of(name, None) if transcript.stream else None
+        step_record = record_of(name, None) if transcript.stream else None
         step_result = await as_step(name, None, request, codec=codec, settings=settings, raises=(Exception,))
         response = _response_of(step_result) if isinstance(step_result, list) else step_result
         scope.begin_turn(response.output)
-        said = _said_in(response)
-        scope.calls = ResponseCalls([scope.turn, response.response_id], said.calls)
+        message = _said_in(response)
+        # Create the records of the response's tool calls. The list identifies the response.
+        scope.calls = ResponseCalls([scope.turn, response.response_id], message.calls)
         # A replayed step has made no draft, so tell the transcript what an earlier pass has streamed.
-        if recorded is not None and not transcript.unsettled:
-            transcript.revise(transcript.replayed(recorded), said, is_sent=True)
+        if step_record is not None and not transcript.unsettled:
+            transcript.revise(transcript.replayed(step_record), message, is_sent=True)
         return step_result
 
     async def _collect_events(self, args: Any, kwargs: Any) -> list[Any]:
@@ -187,6 +194,7 @@ class _ModelInSteps(Proxy):
         spend(
             current_step(),
             name,
+            # Tokens that appear only in the total count as input.
             input_tokens=max(usage.input_tokens, usage.total_tokens - usage.output_tokens),
             output_tokens=usage.output_tokens,
             cache_read_tokens=getattr(details, "cached_tokens", None) or 0,

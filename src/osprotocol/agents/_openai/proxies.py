@@ -59,9 +59,11 @@ class Proxy:
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
+        # `isinstance` consults this property. ``type(proxy)`` does not, which is how `wrap` recognizes a proxy.
         return type(self._target)
 
     def __getattr__(self, name: str) -> Any:
+        # Plain ``self._target`` would recurse forever on an instance that lacks the attribute.
         return getattr(object.__getattribute__(self, "_target"), name)
 
 
@@ -95,6 +97,7 @@ def _intercept(cls: Any, substitutes: dict[str, Substitute]) -> None:
         is_sdk = sys._getframe(1).f_globals.get("__name__", "").startswith("agents.")
         if not is_sdk:
             return value
+        # There is a scope only during `run_agent`, and not inside a step, where the SDK must get the real value.
         if (scope := current_scope()) is not None:
             return substitutes[name](scope, self, value)
         probe = probe_substitute.get()

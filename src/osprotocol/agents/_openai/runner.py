@@ -7,7 +7,8 @@ A call of `Runner.run` in a workflow's code is one of three kinds:
 - A guardrail, hook or other callback makes it during `run_agent`. It gets a new scope and its own `ctx.host`.
 - Any other call is not durable, and causes a warning.
 
-`Runner.run_streamed` is durable only in the first case.
+`Runner.run_streamed` is durable only in the first case. A *scope* (`scope.py`) is the state of one agent's run. While
+`scope_variable` holds one, the SDK's models and tools make steps; setting it to None turns that off.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ def install() -> None:
         # Old releases only: up to late 0.1, such a nested run made no steps, so their journals skip this branch.
         if outer_scope is not None and not is_old_journal():
             inner = AgentScope(outer_scope.options, starting_agent.name, expects_runner=True)
+            # By this content, a replay tells concurrent nested runs apart.
             with about([starting_agent.name, None if isinstance(input, RunState) else input]):
                 return await current_context().host(run_in(inner, starting_agent, input, options), key=_NESTED_RUN_KEY)
         # This does nothing outside a workflow's own code.
@@ -82,6 +84,7 @@ def _claim_run(scope: AgentScope, agent: Agent[Any], options: dict[str, Any]) ->
         problem = "was not in the release that began this run" if is_old else durability_problem_of(session)
         if problem is None:
             warn_of_direct_writes(session)
+            # None: no object of the SDK owns the session.
             options["session"] = DurableSession.wrap(scope, None, session)
         else:
             warn(f"the session of agent {agent.name!r} is not durable: it {problem}")

@@ -7,6 +7,9 @@ A tool call is decided in one of two ways. If the tool has ``needs_approval``, t
 *interruptions*; `run_agent` then calls `AgentScope.decide_interruptions`, and runs the agent again. Every call also
 passes `AgentScope.permit` just before it executes. That applies the policy, unless an earlier decision has left a
 *grant* for the call.
+
+The policy's *rule* is to allow, deny or ask. The *verdict* is the rule as it was first stored in the call's record
+(`agents/_calls.py`), which a replay follows. The *decision* is the final yes or no, after any approval.
 """
 
 from __future__ import annotations
@@ -52,9 +55,9 @@ class AgentOptions:
         tools: the step options for tool calls, by tool name.
         streams: the `stream` argument.
         provider: the model provider of the outermost `RunConfig`.
-        allowed_ids: the ids of the calls that were allowed. Only old journals need this: releases up to late 0.1
+        allowed_ids: old releases only: the ids of the calls that were allowed. Releases up to late 0.1
             (62416b8) allowed any further call with such an id.
-        rejections: errors that say why the run cannot be durable. They are kept because the SDK may catch an error and
+        rejections: errors that say why the run cannot be durable. `tools.py` adds them, since the SDK may catch one and
             turn it into a message for the model.
     """
 
@@ -106,6 +109,7 @@ class ToolCall:
 def _parses_arguments(tool: FunctionTool) -> bool:
     """Return whether the SDK built the tool, which then requires JSON. A tool built by hand may accept any text."""
     origin = get_function_tool_origin(tool)
+    # ``@function_tool`` sets ``__wrapped__``. The other origins are MCP servers and agents used as tools.
     return hasattr(tool, "__wrapped__") or (origin is not None and origin.type != "function")
 
 
@@ -208,7 +212,7 @@ class AgentScope:
         return (call.tool, call.id) in self._grants
 
     async def permit(self, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> CallDecision:
-        """Decide whether a call that the SDK is about to execute may run, asking people if the policy requires it.
+        """Decide whether a call that the SDK is about to execute may run. This uses up its grant, or may ask people.
 
         `execution` returns the journal's records of the call's execution, if an earlier pass has begun it.
         """
@@ -228,8 +232,8 @@ class AgentScope:
     async def decide_interruptions(self, state: RunState[Any]) -> None:
         """Decide all calls at which the SDK has stopped for approval, and write the decisions into its `state`."""
         items = state.get_interruptions()
-        waiting = self._inner_interruptions()
-        decisions = await asyncio.gather(*(self._decide_interruption(item, waiting) for item in items))
+        inner_interruptions = self._inner_interruptions()
+        decisions = await asyncio.gather(*(self._decide_interruption(item, inner_interruptions) for item in items))
         for item, decision in zip(items, decisions, strict=True):
             if decision.allowed:
                 state.approve(item)
@@ -250,9 +254,11 @@ class AgentScope:
                 entries.append(_InnerInterruption(_identity(interruption), owning_scope, outer_call_id))
         return entries
 
-    async def _decide_interruption(self, item: ToolApprovalItem, waiting: list[_InnerInterruption]) -> CallDecision:
+    async def _decide_interruption(
+        self, item: ToolApprovalItem, inner_interruptions: list[_InnerInterruption]
+    ) -> CallDecision:
         """Decide one interruption, and grant an allowed call in its own scope; see `_inner_interruptions`."""
-        owning_scope, outer_call_id = _pop_owner(waiting, item, self)
+        owning_scope, outer_call_id = _pop_owner(inner_interruptions, item, self)
         call, step_call_ids = _call_of(item)
         # A policy function is not called with invalid arguments. The empty policy applies the default rule.
         policy = {} if call.has_invalid_json and callable(self.options.policy) else self.options.policy
@@ -303,6 +309,8 @@ class AgentScope:
                 self.options.allowed_ids.add(call.id)
                 return CallDecision(allowed=True, arguments=call.arguments)
 
+        # What the journal has of the call: its approval, its execution, and the model request that follows it. The
+        # arguments are unused, because steps are identified by the call's id here.
         def history(arguments: dict[str, Any]) -> CallHistory:
             return CallHistory(
                 consent=host_records(host_key),
@@ -312,8 +320,10 @@ class AgentScope:
 
         rule = current_rule(policy, call.tool, call.arguments, is_guarded=is_guarded)
         verdict = CallVerdict(policy, call.tool, call.arguments, rule, call=call.id, history=history, record=record)
+        # If the verdict is to ask, this waits for people in a nested `ctx.host` with the key `host_key`.
         decision = await decide(verdict, host_key, call.schema)
         assert decision is not None  # `decide` returns None only outside a workflow.
+        # Old releases only: see `AgentOptions.allowed_ids`.
         if decision.allowed and (is_guarded or may_restrict(policy, call.tool)):
             self.options.allowed_ids.add(call.id)
         return decision

@@ -3,7 +3,7 @@
 A session stores a conversation's history outside the run. The SDK reads the history before an agent starts and appends
 to it as the agent proceeds. Without steps, a replay would read a history that already has the run's own items, and
 would add those items again. `_openai/runner.py` therefore passes the SDK a `DurableSession` in place of the user's
-session.
+session, unless `durability_problem_of` objects. `agents/openai.py` calls `save_stopped` if the agent is cancelled.
 """
 
 from __future__ import annotations
@@ -70,6 +70,7 @@ async def save_stopped(scope: AgentScope, session: Session | None) -> None:
     The SDK stores a model response and its tool results only after all the calls have ended. Without this function, the
     history would omit calls that may have had an effect. An unfinished call gets the result `INTERRUPTED`.
     """
+    # `scope.response` is the model's latest response, and `scope.outputs` has the results of its finished calls.
     calls = [item for item in scope.response if item.type == "function_call"]
     name = stopped_turn_name("session.add_items")
     call_ids = [call.call_id for call in calls]
@@ -81,10 +82,10 @@ async def save_stopped(scope: AgentScope, session: Session | None) -> None:
 
     async def write() -> None:
         latest = await awaited(session.get_items(limit=len(response_items) + len(results)))
-        stored_keys = {(item.get("type"), item.get("call_id")) for item in latest}
+        stored_types_and_ids = {(item.get("type"), item.get("call_id")) for item in latest}
         # The SDK has already stored the calls if it stopped for an approval.
-        has_calls = any(("function_call", call_id) in stored_keys for call_id in call_ids)
-        missing_results = [item for item in results if (item["type"], item["call_id"]) not in stored_keys]
+        has_calls = any(("function_call", call_id) in stored_types_and_ids for call_id in call_ids)
+        missing_results = [item for item in results if (item["type"], item["call_id"]) not in stored_types_and_ids]
         if missing_results:
             await awaited(session.add_items(missing_results if has_calls else [*response_items, *missing_results]))
 
@@ -117,6 +118,7 @@ class DurableSession(Proxy):
         # Keep the signature: the SDK passes its run context only to a method that has a `wrapper` parameter.
         @functools.wraps(attribute)
         async def method(*args: Any, **kwargs: Any) -> Any:
+            # Bypass the patch of `warn_of_direct_writes`, because `_write` may repeat this call outside a step.
             call = functools.partial(without_warning(attribute), *args, **kwargs)
             return await (self._read(call) if name == "get_items" else self._write(name, call))
 
@@ -131,7 +133,12 @@ class DurableSession(Proxy):
         return items
 
     async def _write(self, method: str, call: functools.partial[Any]) -> Any:
-        """Make a writing call as a step, and return its result. `method` is the name of the session's method."""
+        """Make a writing call as a step, and return its result. `method` is the name of the session's method.
+
+        - An executed step makes the call, unless a crashed try has already added the items.
+        - A replayed step repeats the call on an in-memory session that lacks the write.
+        - With any other session, a replayed ``add_items`` only warns if the session has become empty.
+        """
         items = to_jsonable_python(call.args[0]) if method == "add_items" else []
         applied_keys = _applied_keys_by_session.setdefault(self._target, set()) if self._is_in_memory else set()
         # If the previous step was replayed, the earlier pass may have crashed in this step, after it had added the

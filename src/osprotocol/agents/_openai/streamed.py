@@ -54,9 +54,11 @@ class StreamedRun:
     async def stream_events(self) -> AsyncIterator[StreamEvent]:
         """Yield the SDK's events, and raise the agent's error if it fails.
 
-        The events of a model response arrive only after the response has been recorded.
+        The events of a model response arrive only after `models.py` has recorded the response. A caller that stops
+        reading does not stop the agent, and can call this again for the remaining events.
         """
         if self._task is None:
+            # The run was cancelled before it started.
             if self.is_complete:
                 return
             self._task = asyncio.create_task(self._drive(self._run_once))
@@ -79,7 +81,8 @@ class StreamedRun:
     async def _run_once(self, *args: Any, **options: Any) -> RunResultStreaming:
         """Run the agent until it ends or needs an approval, like `Runner.run`, and queue its events."""
         result = self._result = Runner.run_streamed(*args, **options)
-        # `cancel` was called before this result existed, for example during an approval.
+        # `cancel` was called before this result existed, for example during an approval. The mode ``immediate`` has
+        # cancelled this task, so only ``after_turn`` is left to pass on.
         if self._cancel_mode is not None:
             result.cancel("after_turn")
         async for event in result.stream_events():

@@ -7,6 +7,9 @@ attribute that executes a tool (see `_openai/proxies.py`). There is a proxy clas
 
 A *notice* is text that tells the model that its call was denied, or that an approver edited the arguments. *Guardrails*
 are the SDK's checks of a tool's input and output; `_openai/guardrails.py` records their answers.
+
+Start reading at `_FunctionToolProxy.__call__`. A call's *record* (`agents/_calls.py`) holds its idempotency key and
+what the policy and the guardrails have decided; the journal's records of its step are separate from that.
 """
 
 from __future__ import annotations
@@ -196,6 +199,7 @@ class _ToolStep(StepCodec[_OutputAndUsage]):
         context, user_call = self._context, self._user_call._replace(kwargs=arguments)
 
         async def measured() -> _OutputAndUsage:
+            # The stored key also tells `guardrails.py` that the call has begun.
             self._record.store_key(current_step().idempotency_key)
             if not isinstance(context, ToolContext):
                 return await awaited(body()), {}
@@ -209,6 +213,7 @@ class _ToolStep(StepCodec[_OutputAndUsage]):
             finally:
                 context.usage = shared_usage
 
+        # This is the user's own object. The step records the changes to it, and a replay repeats them.
         shared = {"context": context.context}
         try:
             output, added_data = await as_step(
@@ -279,6 +284,7 @@ class _ToolStep(StepCodec[_OutputAndUsage]):
         return {_OUTPUT: dump_tagged(text)} if reported_error is error else None
 
     def load_error(self, data: Any) -> Exception:
+        """Return the stored text of an error as `_Reported`, which `run` catches and returns to the model."""
         return _Reported(load_tagged(data[_OUTPUT]))
 
 
@@ -343,6 +349,7 @@ class _FunctionToolProxy(Proxy):
         # guardrail.
         if (rejection := earlier_rejection(record)) is not None:
             return await _exempt_from_schema(tool, context, rejection, is_denied=True)
+        # ``__wrapped__`` is the user's function behind a ``@function_tool``.
         step = _ToolStep(self._scope, call, context, getattr(tool, "__wrapped__", None))
         # An agent runs in a `ctx.host` instead of a step.
         find_execution = step.records if agent_name is None else partial(host_records, call.id)
@@ -360,6 +367,7 @@ class _FunctionToolProxy(Proxy):
             decision.arguments,
             is_filtered=bool(tool.tool_output_guardrails),
         )
+        # Old releases only: note that the tool's MCP server, if it has one, was used.
         note_finished_call(server_of(tool))
         return await self._finish(context, record, output, is_denied=False)
 
@@ -389,6 +397,7 @@ class _FunctionToolProxy(Proxy):
         """Call the real tool, with its timeout and error handling. This is the body of the step."""
         tool = _with_raised_errors(self._owner, step)
         invoke = partial(invoke_function_tool, function_tool=tool, context=context, arguments=text)
+        # For an MCP tool, this warns if the session with its server is not the earlier one.
         return await call_checking_session(server_of(self._owner), invoke)
 
     async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: CallDecision) -> Any:
@@ -399,8 +408,10 @@ class _FunctionToolProxy(Proxy):
         """
         outer = self._scope
         tool_name, call_id = self._owner.name, context.tool_call_id
+        # Fail the run if the tool has a limit, for which only a step can wait.
         reject_limit(tool_name, outer.options.tools.get(tool_name, {}).get("limit"), "it runs an agent")
         inner = outer.interrupted.pop((tool_name, call_id), None) or AgentScope(outer.options, agent)
+        # Tell `runner.py` that the `Runner.run` inside the real tool belongs to this scope.
         inner.expect_runner()
 
         async def run() -> Any:
@@ -408,6 +419,7 @@ class _FunctionToolProxy(Proxy):
             return await self._target(context, text)
 
         output = await current_context().host(run(), key=call_id)
+        # Stream the inner agent's last tool results.
         inner.finish()
         if inner.result is not None and inner.result.interruptions:
             outer.interrupted[tool_name, call_id] = inner
@@ -462,6 +474,7 @@ async def _exempt_from_schema(tool: FunctionTool, context: ToolContext[Any], out
     if is_denied or resolve_function_tool_failure_error_function(tool) is default_tool_error_function:
         # The SDK skips the validation if its default failure function has marked the context. Call that function with a
         # cancellation, for which it has no other effect.
+        # Without a second argument, the copy gets the default failure function.
         default = set_function_tool_failure_error_function(copy.copy(tool))
         error = asyncio.CancelledError()
         await maybe_invoke_function_tool_failure_error_function(function_tool=default, context=context, error=error)
