@@ -6,9 +6,12 @@ else. A tool's result is streamed only after the framework's filters have seen i
 the end of the agent.
 
 For each response, an adapter calls `Transcript.draft`, then `Draft.write` for each piece of text, then
-`Transcript.revise` or `Transcript.settle` with the final message, and later `Transcript.send_results`. Readers of the
-stream group parts by a *ref*, the name and position of the step that sent them, and they discard a group that is sent
-again. None of this is recorded in the journal; a replay rebuilds the state without resending.
+`Transcript.revise` or `Transcript.settle` with the final message, and later `Transcript.send_results`. None of this is
+recorded in the journal; a replay rebuilds the state without resending.
+
+*Readers* are the clients that follow the stream. They group parts by a *ref*, the name and position of the step that
+sent them, and they discard a group that is sent again. Inside its step, a draft sends its own parts. Anywhere else,
+`send_final` sends them under a ref, whose position may then be any text, called its *key*.
 """
 
 from __future__ import annotations
@@ -165,15 +168,18 @@ class Transcript:
     def revise(self, draft: Draft, message: StreamedMessage, *, is_sent: bool = False) -> None:
         """Make the stream show a message in place of a draft, sending only what is necessary.
 
-        With `is_sent`, an earlier pass has already streamed the message, and only the draft's state is updated.
+        - Readers already have the message, or `is_sent` says that an earlier pass streamed it: nothing is sent.
+        - The caller is in the draft's step: the missing parts are appended, or else the draft is withdrawn and sent
+          again.
+        - The caller is elsewhere: the whole ref is sent again, unless an earlier pass has come this far.
         """
         sent = StreamedMessage(draft.text, [call for call, _ in draft.calls])
-        is_shown = draft.shows(message)
+        readers_have_message = draft.shows(message)
         draft.set_content(message)
         self._call_ids.update(call.id for call in message.calls)
         if draft.awaits_results and draft not in self._awaiting_results:
             self._awaiting_results.append(draft)
-        if is_sent or is_shown:
+        if is_sent or readers_have_message:
             return
         if draft.is_running:
             _correct_in_step(draft, sent)
@@ -207,13 +213,17 @@ class Transcript:
             self.revise(Draft(self.stream, ref), StreamedMessage(calls=[call]), is_sent=True)
 
     def skip_result(self, id: str | None) -> None:
-        """Mark the result of the call with this id as sent. Release 0.3.0 sent results from the tool's own step."""
+        """Mark the result of the call with this id as sent, without sending it.
+
+        One use is for steps of release 0.3.0, which sent the result from the tool's own step.
+        """
         if (match := self._find_unanswered(id)) is not None:
             draft, index = match
             draft.answered_indexes.add(index)
 
     def send_results(self, results: Iterable[tuple[str | None, Any]]) -> None:
         """Stream the results that readers lack, given pairs of a call id and a result. Other pairs are ignored."""
+        # `results` may be a generator, which is not read if no call awaits a result.
         for call_id, result in results if self._awaiting_results else ():
             if (match := self._find_unanswered(call_id)) is None:
                 continue
@@ -256,7 +266,10 @@ def _is_first_time_here() -> bool:
     Returning True wrongly does no harm: readers then discard what the earlier pass sent under the same ref.
     """
     run = workflow_run()
+    # `is_gone` means that this pass is over, for example because the run was parked.
     if run is None or run.is_gone:
         return False
+    # Code in a step, or after an outcome that no earlier pass had, is certainly new. Otherwise, the journal must show
+    # no sign that an earlier pass continued beyond this point.
     is_live = running_step() is not None or run.has_new_outcome
     return is_live or (run.is_past_journal and not is_replaying())

@@ -2,11 +2,17 @@
 
 A deploy may change the policy while a run is waiting. If a replay then skipped an approval that the journal has, or
 added one before a finished call, it would not match the journal. The first rule for a call (`Allow`, `Ask` or `Deny`)
-is therefore stored as its *verdict*, in the call's `CallRecord`. A new `Ask` or `Deny` can still take effect while it
-is not too late to stop the call.
+is therefore stored as its *verdict*. A new `Ask` or `Deny` can still take effect while it is not too late to stop the
+call.
 
-An adapter creates a `CallVerdict` for each call, and `_apply` in `agents/consent.py` acts on its `rule`. Releases up to
-0.2.0 stored no verdicts. For their runs, the rule is inferred from the call's approval request or step in the journal.
+An adapter creates a `CallVerdict` for each call, and `_apply` in `agents/consent.py` acts on its `rule`. After asking
+people, `_apply` calls `denial_after_approval` if they approved, and then `record`. Releases up to 0.2.0 stored no
+verdicts. For their runs, the rule is inferred from the call's approval request or step in the journal.
+
+There are two kinds of record. The *call's record* is a `CallRecord` (`agents/_calls.py`), a durable dict that holds the
+verdict. The *journal's records* are `PastOperation` objects, the steps and requests of earlier passes. Such a record is
+a *question* if it is part of asking for an approval, and *set aside* if a retry of the run has removed it from its
+position.
 """
 
 from __future__ import annotations
@@ -62,10 +68,10 @@ class CallHistory(NamedTuple):
         return [record for record in self.consent if _is_question(record) and _earliest([record]) <= until]
 
     def question_about(self, tool: str, arguments: dict[str, Any]) -> Ask | None:
-        """Return the `Ask` under which an approval was requested for exactly this call, or None if none was.
+        """Return the `Ask` under which an approval was requested for exactly this call, and let that request replay.
 
-        The journal yields only the rule's `message` and `rest_of_run`. As a side effect, a matching request is allowed
-        to replay even if its approval settings have changed.
+        The request then replays even if its approval settings have changed. The result has only the rule's `message`
+        and `rest_of_run`, and is None if no approval was requested.
         """
         rule_from_step = None
         for question in self.questions:
@@ -75,6 +81,7 @@ class CallHistory(NamedTuple):
                 rule_from_step = Ask(rest_of_run=True)
             elif (prompt := question.prompt) is not None:
                 rule = Ask(message=prompt, rest_of_run=rule_from_step is not None)
+                # This returns whether the request had this prompt and payload. If so, it may replay under any settings.
                 if question.adopt_request(prompt, payload_of(rule, tool, arguments)):
                     return rule
         return rule_from_step
@@ -144,10 +151,12 @@ class CallVerdict:
         self._is_inferred = False
         """Whether an `Ask` was reconstructed from the journal, so that its approval settings may not be the original
         ones."""
+        # A standalone record holds only a verdict. It is durable only in workflow code, so `_run` is None elsewhere.
         standalone_record = CallRecord.of_verdict(call, tool, arguments)
         self._run = workflow_run() if standalone_record.is_durable else None
         if self._run is None:
             return
+        # This is a function that returns the journal's records at the next two positions, or None in hosted code.
         self._look_ahead = self._run.lookahead()
         self._form: str | None = None
         """The key of the verdict in the record's field ``verdicts``; None if the record holds only the verdict."""
@@ -168,25 +177,29 @@ class CallVerdict:
         A stored `Deny` always stands. A stored `Allow` or `Ask` gives way to a current `Ask` or `Deny`, but only if no
         approval has been requested for the call and it is not too late to stop it.
         """
-        ask = self._stored.get("ask")
+        stored_ask = self._stored.get("ask")
         self._is_inferred = self._stored.get("inferred", False)
-        if ask is None and "deny" in self._stored:
+        # With both keys, the denial followed an approval. The `Ask` is replayed first; see `denial_after_approval`.
+        if stored_ask is None and "deny" in self._stored:
             return Deny(self._stored["deny"])
-        rule = Allow() if ask is None else _load_ask(ask)
-        if rule == self._current_rule and not self._is_inferred:
-            return rule
+        stored_rule = Allow() if stored_ask is None else _load_ask(stored_ask)
+        if stored_rule == self._current_rule and not self._is_inferred:
+            return stored_rule
         history = self._find_history(self.arguments)
-        if isinstance(rule, Ask) and history.question_about(self.tool, self.arguments):
-            return rule
+        # People have been asked, so the request must be replayed.
+        if isinstance(stored_rule, Ask) and history.question_about(self.tool, self.arguments):
+            return stored_rule
         if isinstance(self._current_rule, Allow) or history.is_too_late_to_stop:
-            return rule
+            return stored_rule
         return self._current_rule
 
     def _infer_rule(self) -> Allow | Ask | Deny:
-        """Return the rule for a call without a stored verdict.
+        """Return the rule for a call without a stored verdict, from what the journal shows. The first match applies.
 
-        For a new call, that is the current rule. If an earlier pass has handled the call, it is the rule that the
-        journal shows to have been applied.
+        - People were asked about the call: `Ask`, with the recorded question.
+        - An old release has handled the call without a trace: see `_rule_after_upgrade`.
+        - The call has begun without a question: `Allow`.
+        - Otherwise the call is new, and gets the current rule.
         """
         history, current = self._find_history(self.arguments), self._current_rule
         if (asked := history.question_about(self.tool, self.arguments)) is not None:
@@ -284,9 +297,9 @@ class CallVerdict:
         assert self._run is not None
         if callable(self._policy) or not self._run.may_lack_verdicts:
             return None
-        literal = self._policy.get(self.tool, self._policy.get("*"))
-        is_overruled = literal != rule_for(self._policy, self.tool, self.arguments)
-        return literal if is_overruled and isinstance(literal, Allow | Deny) else None
+        old_rule = self._policy.get(self.tool, self._policy.get("*"))
+        is_overruled = old_rule != rule_for(self._policy, self.tool, self.arguments)
+        return old_rule if is_overruled and isinstance(old_rule, Allow | Deny) else None
 
 
 def _dump_ask(rule: Ask) -> dict[str, Any]:

@@ -88,6 +88,7 @@ async def consent(
         InvalidOptionError: the policy does not return a rule, or `edit` is not a JSON Schema.
     """
     call_arguments = dict(arguments)
+    # The constructor stores today's rule for the call, or loads the rule that an earlier pass stored.
     verdict = CallVerdict(policy, tool, call_arguments, rule_for(policy, tool, call_arguments))
     return await _apply(verdict, lambda rule: ask(ctx, rule, tool, call_arguments, edit))
 
@@ -103,9 +104,10 @@ async def _apply(verdict: CallVerdict, ask_people: Callable[[Ask], Awaitable[Dec
             decision = await ask_people(rule)
             # The policy may still deny the call: an approver may have edited the arguments, or a deploy changed the
             # policy.
-            denial = verdict.denial_after_approval(decision.arguments) if decision.allowed else None
+            denial_reason = verdict.denial_after_approval(decision.arguments) if decision.allowed else None
+            # Store the verdict again, with the denial if there is one.
             verdict.record()
-            return decision if denial is None else Decision(False, verdict.arguments, denial)
+            return decision if denial_reason is None else Decision(False, verdict.arguments, denial_reason)
         case unknown:
             assert_never(unknown)
 
@@ -136,9 +138,11 @@ async def ask(
     scope = tool, rule.config
     payload = payload_of(rule, tool, arguments)
     if rule.rest_of_run:
+        # The step records who has allowed all further calls so far, so that a replay gets the same answer.
         earlier_approvers = await ctx.step(_Earlier(approvers_by_scope.get(scope, ())).find, tool, arguments)
         if earlier_approvers:
             return Decision(True, arguments, by=earlier_approvers)
+    # Without a schema, approvers can change nothing. Ticking ``rest_of_run`` counts as a change of the payload.
     schema = _schema_of(payload, edit) if rule.rest_of_run or edit is not None else None
     message = rule.message or f"Allow {tool}?"
     try:
@@ -157,6 +161,7 @@ async def ask(
     by = tuple(response.by for response in approval.responses if response.approved is approval.approved)
     if not approval.approved:
         return Decision(False, arguments, _reason(approval), by)
+    # `value` is the payload as approvers left it, if they could change it.
     approved_payload = approval.value or payload
     if approved_payload.get("rest_of_run"):
         approvers_by_scope[scope] = by
@@ -165,8 +170,10 @@ async def ask(
 
 def _reason(approval: Approval) -> str:
     """Return why an approval was not granted, in words for the agent."""
+    # `_rejection_notice` recognizes these two default texts by their endings.
     if approval.outcome == "expired":
         return _EXPIRED
+    # Despite its name, `approved_by` is also set for a rejection.
     return approval.reason or f"{approval.approved_by} {_REJECTED}"
 
 

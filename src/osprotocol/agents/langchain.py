@@ -9,6 +9,11 @@ which applies the policy in `_permit`, and then runs the tool as a step (`_langc
 middleware may block a call, or pass it on several times; each time is a *try*. `ToolGuards` (`_langchain/guards.py`)
 records those tries and the middleware's answer, so that a replay agrees with the first pass. A *notice* is text that
 tells the model about a denial or an edit.
+
+`workflow_context()` returns None inside a step or outside a run, where `Durable` makes no steps. A *turn*
+(`_langchain/agents.py`) is the state of one invocation of the agent. A *verdict* is the policy's rule as it was recorded
+for a call (`_verdicts.py`). The context variable `allowed_call` holds the call as the policy saw it, so that changes by
+later middleware can be checked before the tool runs.
 """
 
 from __future__ import annotations
@@ -174,6 +179,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
 
     def _publish_options(self) -> None:
         """Add these options to the agent's state schema, where `run_graph` finds them if the agent is a node."""
+        # `run_graph` calls this to wrap the agent's tool node when it hands a call over to this middleware.
         guard = partial(with_guards, self)
         agent = DurableAgent(self._rules, self._model_settings, self._tool_settings, self._agents, guard)
         self.state_schema: Any = _with_channel(self.state_schema, agent)
@@ -226,11 +232,17 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         guards = None if workflow_context() is None else tool_guards.get()
         if guards is None:
             return await timed_call(partial(self._run_try, request, handler, None))
+        # The guards call this middleware again to replay a try that earlier middleware has skipped.
         guards.durable = self
+        # `make_try` calls `_run_try`, and records the try under a digest of its tool and arguments.
         return await guards.make_try(try_label(request), partial(self._run_try, request, handler, guards), guards.dump)
 
     async def _run_try(self, request: ToolCallRequest, handler: Handler, guards: ToolGuards | None) -> Result:
-        """Apply the policy to one try of a call, execute it if allowed, and return the result for the model."""
+        """Apply the policy to one try of a call, execute the try if allowed, and return the result for the model.
+
+        The tool does not run if it is unknown, if `_permit` rejects the call, or if earlier middleware has blocked it.
+        Otherwise it runs as a step or as an inner agent, or directly if no steps are made here.
+        """
         context = workflow_context()
         call = request.tool_call
         content = None if context is None else [call["name"], call["args"], content_of(request.state["messages"])]
@@ -272,6 +284,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         call = request.tool_call
         tool_names = {tool_try.tool} if request.tool is None else {tool_try.tool, request.tool.name}
         checked_call = AllowedCall(tool_names, copy.copy(call["args"]))
+        # Without a policy, now or in an earlier pass, there is nothing to decide or to record.
         if self._policy is None and not _had_policy(tool_try):
             return _Permit(request, checked_call)
         outcome, arguments = await self._decide_once(tool_try, checked_call)
@@ -305,7 +318,9 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     async def _run_agent(self, context: Context, tool_try: _ToolTry, permit: _Permit) -> Result:
         """Run a tool that invokes an agent, in a nested `ctx.host`, so that the inner agent makes its own steps."""
         call = tool_try.request.tool_call
+        # Only a step can wait for a limit, so this fails the run if the tool has one.
         reject_limit(tool_try.tool, self._tool_settings.get(tool_try.tool, {}).get("limit"), "it runs an agent")
+        # `about` lets a replay tell this `ctx.host` from those of equal calls in other conversations.
         with about(tool_try.content):
             agent_call = _call_agent_tool(self._agents, tool_try.handler, permit.request)
             result = await context.host(agent_call, key=f"{tool_try.tool} {call['id']}")
@@ -379,6 +394,7 @@ def _with_channel(schema: Any, agent: DurableAgent) -> type:
 
 def _had_policy(tool_try: _ToolTry) -> bool:
     """Return whether an earlier pass may have decided about a call. That stands even if the policy was removed."""
+    # A lone verdict is stored outside any call's record, so it might be about this call.
     if "verdicts" in tool_try.record.fields or has_lone_verdicts():
         return True
     return bool(host_records(tool_try.request.tool_call["id"], tool_try.content))
@@ -420,36 +436,39 @@ async def _decide_call(policy: Policy, tool_try: _ToolTry) -> tuple[CallDecision
     request = tool_try.request
     call = request.tool_call
     args_schema: Any = {"type": "object"} if request.tool is None else request.tool.tool_call_schema
-    name = call["name"]
+    tool_name = call["name"]
     arguments, is_valid = _converted_arguments(args_schema, call["args"])
-    rule = rule_for(policy, name, arguments)
+    rule = rule_for(policy, tool_name, arguments)
     # There is a handover if `run_graph` runs this agent as a node. It supplies the graph's approvers and timeout as
     # defaults.
     if (graph_handover := current_handover.get()) is not None:
         rule = graph_handover.effective_rule(rule)
     verdict = CallVerdict(
         policy,
-        name,
+        tool_name,
         arguments,
         rule,
+        # These two ids tell the call from equal concurrent calls.
         [_last_response_id(request.state["messages"]), call["id"]],
         # Unless approvers have edited the arguments, the step is recorded with the model's unconverted ones.
         lambda approved: tool_try.history(call["args"] if approved == arguments else approved),
         tool_try.record if tool_try.record.is_durable else None,
     )
+    # With a schema, approvers may edit the arguments.
     schema = None
     if isinstance(verdict.rule, Ask):
         if is_valid:
             schema = args_schema if isinstance(args_schema, dict) else args_schema.model_json_schema()
         elif (error_result := await _validation_error_of(request, tool_try.handler)) is not None:
             return error_result, arguments
+    # For an `Ask`, this waits for people in a `ctx.host` whose key is the call's id.
     outcome = await decide(verdict, call["id"], schema)
     if outcome is None:
         assert isinstance(verdict.rule, Ask)
         # People cannot be asked here. In a step of `run_graph`, `hand_over` raises an exception that ends the step, so
         # that they can be asked outside it. Elsewhere it returns.
         hand_over(verdict.rule)
-        raise _nobody_to_ask(name)
+        raise _nobody_to_ask(tool_name)
     return outcome, arguments
 
 
@@ -462,7 +481,7 @@ def _converted_arguments(args_schema: Any, arguments: dict[str, Any]) -> tuple[d
     """Return the arguments as the tool will get them, and whether they are valid. Invalid arguments are unchanged."""
     if _needs_no_conversion(args_schema, arguments):
         return arguments, True
-    if is_old_journal():  # Release 0.1 decided about the unconverted arguments.
+    if is_old_journal():  # Old releases only: 0.1 decided about the unconverted arguments.
         return arguments, True
     try:
         return args_schema.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True), True

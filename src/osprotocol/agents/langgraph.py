@@ -5,7 +5,10 @@ replay invokes it again from the start, and the nodes return their recorded resu
 ``interrupt()`` or a breakpoint, the loop in this module asks a person and invokes the graph again.
 
 LangGraph can resume a graph only from a checkpointer. A graph without one gets a `ScratchSaver`, which lives in memory
-for one pass. The user's own checkpointer is wrapped in a `ThreadSaver`, which reads and writes it in steps.
+for one pass. The user's own checkpointer is wrapped in a `ThreadSaver`, which reads and writes it in steps. A *thread*
+is LangGraph's word for the checkpoints of one conversation.
+
+`run_graph` validates its options and rewrites the graph, and then hosts its inner function `drive`, which calls `finish`.
 """
 
 from __future__ import annotations
@@ -88,16 +91,17 @@ async def run_graph(
     if options.get("stream_mode", "values") != "values":
         problem = "must be 'values', since a replayed node streams nothing; use stream=, or current_step().send"
         raise InvalidOptionError("run_graph.stream_mode", problem)
+    # `rules` says who may answer the graph's requests, and until when. The text names this function in errors.
     rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
-    run = GraphRun(
+    graph_run = GraphRun(
         frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once),
         GraphTranscript(stream),
         rules,
     )
-    rewriter = GraphRewriter(run)
+    rewriter = GraphRewriter(graph_run)
     rewritten = rewriter.rewrite(graph)
     # The tasks of an entrypoint are not known in advance, so the names cannot be checked if there is one.
-    if (unknown_names := run.at_most_once - rewriter.step_names) and not rewriter.has_entrypoint:
+    if (unknown_names := graph_run.at_most_once - rewriter.step_names) and not rewriter.has_entrypoint:
         problem = (
             f"names {min(unknown_names)!r}, but the steps of the graph are {', '.join(sorted(rewriter.step_names))}"
         )
@@ -113,15 +117,19 @@ async def run_graph(
             # With the durability "sync", LangGraph saves each checkpoint before it runs the next nodes.
             runnable = rewritten.copy({"checkpointer": ScratchSaver(lambda value: Copier().copy(value))})
             return await finish(runnable, next_input, {**options, "durability": "sync"})
+        # Delta channels are the state keys whose values LangGraph rebuilds from earlier writes.
         thread = ThreadSaver(graph.checkpointer, delta_channels_of(graph))
         runnable = rewritten.copy({"checkpointer": thread})
         # `ThreadSaver` keeps new checkpoints in memory. Write them to the user's checkpointer however the graph ends.
         try:
+            # If the input answers interrupts by id, translate the ids to those that the saved thread has.
             output = await finish(runnable, thread.with_saved_interrupt_ids(next_input), options)
         except asyncio.CancelledError:
+            # This also completes the conversation, whose last tool calls may have no results.
             await save_stopped(runnable)
             raise
         except Exception:
+            # The flag gives the steps another identity than those of a normal save, which matters for a retry.
             await thread.save(has_failed=True)
             raise
         await thread.save()
@@ -130,20 +138,21 @@ async def run_graph(
     # Invoke `runnable`, the graph's copy with its checkpointer, until it ends or a person rejects a breakpoint.
     async def finish(runnable: Pregel[Any, Any, Any, Any], next_input: Any, options: dict[str, Any]) -> Any:
         call_config = _checkpoint_config(config)
-        rounds = 0
+        stop_count = 0
         while True:
             output = await runnable.ainvoke(next_input, call_config, **options)
             # The user's `checkpoint_id` applies only to the first invocation. Later ones resume from the newest
             # checkpoint.
             call_config = _checkpoint_config(config, without="checkpoint_id")
-            rounds += 1
+            stop_count += 1
             if interrupts := _interrupts_in(output):
                 # Sort by where each interrupt was raised, so that every pass asks in the same order.
                 ordered_interrupts = sorted(
-                    ((run.location_by_interrupt_id.get(interrupt.id, ""), interrupt) for interrupt in interrupts),
+                    ((graph_run.location_by_interrupt_id.get(interrupt.id, ""), interrupt) for interrupt in interrupts),
                     key=lambda pair: pair[0],
                 )
-                answers = await ask_for_answers(ordered_interrupts, rounds, content=None, rules=rules)
+                # This asks about all interrupts at once, and returns the answers by interrupt id.
+                answers = await ask_for_answers(ordered_interrupts, stop_count, content=None, rules=rules)
                 next_input = Command(resume=answers)
             elif has_breakpoints and (next_nodes := await _next_nodes(runnable, call_config)):
                 approval = await ctx.wait_for_approval(f"Continue with {', '.join(next_nodes)}?", config=rules)
@@ -154,7 +163,8 @@ async def run_graph(
             else:
                 return output
 
-    # A replay uses this content to tell concurrent runs of graphs apart.
+    # A replay uses this content to tell concurrent runs of graphs apart. `as_first_seen` stands for the context as it
+    # was at first, before any node changed it.
     with about(
         [graph.name, content_of_input(input), as_first_seen(options.get("context")), (config or {}).get("configurable")]
     ):
@@ -163,10 +173,12 @@ async def run_graph(
         except BaseException as error:
             if isinstance(error, Exception) and not isinstance(error, OSProtocolError):
                 # Do not stream the pending tool results: the error may come from a filter that has rejected them.
-                run.transcript.skip_results()
-            run.transcript.stop()
+                graph_run.transcript.skip_results()
+            # Stream the tool results that are still known, since the graph will not continue.
+            graph_run.transcript.stop()
             raise
-    run.transcript.flush()
+    # Tool results are held back while a filter may change them. Stream the last ones.
+    graph_run.transcript.flush()
     return output
 
 

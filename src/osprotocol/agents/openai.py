@@ -131,6 +131,7 @@ async def _run_with_approvals(
     `run_once` is `Runner.run` or its streaming equivalent, which returns when the agent ends or needs approvals. The
     other arguments are those of `run_agent`.
     """
+    # Fail the run if the installed SDK would call tools without the patches, and so without steps.
     require_proxied_tools()
     if options.get("session") is not None and (problem := durability_problem_of(options["session"])) is not None:
         raise InvalidOptionError("run_agent.session", problem)
@@ -142,14 +143,16 @@ async def _run_with_approvals(
     # A model provider that was created by default above must be closed at the end. The user's own must stay open.
     owns_provider = user_config is None or (isinstance(user_config, dict) and "model_provider" not in user_config)
     effective_policy = ALLOW_ALL if policy is None else policy
+    # The scope holds this agent run's options and state. The patches read it from `scope_variable`.
     agent_scope = AgentScope(
         AgentOptions(agent.name, effective_policy, model or {}, tools or {}, stream, config.model_provider), agent.name
     )
     agent_scope.transcript.stream = stream
-    # A replay uses this content to tell this run of the agent from concurrent ones.
+    # A replay uses this content to tell this run of the agent from concurrent ones. `as_first_seen` stands for the
+    # context as it was at first, before any tool changed it.
     content = [agent.name, input, as_first_seen(options.get("context"))]
 
-    async def run() -> RunResult:
+    async def run_to_end() -> RunResult:
         # Every pass uses the trace id of the first pass.
         traced_config = replace(config, trace_id=config.trace_id or stable_label("trace", agent.name, gen_trace_id()))
         scope_variable.set(agent_scope)
@@ -166,23 +169,27 @@ async def _run_with_approvals(
                 agent_scope.options.raise_rejection()
                 raise
             agent_scope.options.raise_rejection()
-            # If a model has responded although the SDK never read a proxy, the SDK has changed and bypasses the steps.
+            # A proxy is the stand-in that the patches give the SDK for a model or tool. If a model has responded
+            # although the SDK never read a proxy, the SDK has changed and bypasses the steps, so raise an error.
             require_internal(
                 agent_scope.proxies or not result.raw_responses, "openai-agents", "a visible read of the model"
             )
+            # Interruptions are the tool calls that wait for an approval.
             if not result.interruptions:
+                # Stream the last tool results.
                 agent_scope.finish()
                 return result
             input_or_state = result.to_state()
             # Approve or reject each pending call in the state, waiting for people where the policy requires it.
             await agent_scope.decide_interruptions(input_or_state)
 
-    async def run_until_stopped() -> RunResult:
+    async def run_and_clean_up() -> RunResult:
         try:
-            return await run()
+            return await run_to_end()
         except Exception as error:
             # Stream the results of the calls that have finished, unless a guardrail has stopped the agent. In that
-            # case, withdraw the model's streamed response if none of its calls has a result.
+            # case, withdraw the model's streamed response if none of its calls has a result. `outputs` has the results
+            # of the latest response's calls, by call id.
             if not isinstance(error, InputGuardrailTripwireTriggered | OutputGuardrailTripwireTriggered):
                 agent_scope.transcript.send_results(agent_scope.outputs.items())
             elif not agent_scope.outputs:
@@ -190,12 +197,13 @@ async def _run_with_approvals(
             raise
         except asyncio.CancelledError:
             agent_scope.transcript.send_results(agent_scope.outputs.items())
+            # The SDK saves a response only after all its calls have ended. Add the interrupted calls to the session.
             await save_stopped(agent_scope, options.get("session"))
             raise
 
     try:
         with about(content):
-            return await ctx.host(run_until_stopped())
+            return await ctx.host(run_and_clean_up())
     finally:
         if owns_provider:
             await config.model_provider.aclose()

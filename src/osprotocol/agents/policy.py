@@ -90,7 +90,9 @@ def rule_for(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> Allow |
 def _rule_in(policy: Mapping[str, Rule], tool: str, *aliases: str) -> Allow | Ask | Deny | None:
     """Return the rule that a mapping has for a tool, or None if no key applies to the tool.
 
-    `aliases` are other names of the tool, which only patterns can match.
+    `aliases` are other names of the tool, which only patterns can match. For example, under ``{"*": Allow(), "db_*":
+    Ask(), "db_read": Allow()}``, ``db_read`` is allowed by its exact name, ``db_drop`` gets `Ask` as the stricter of
+    two matches, and ``search`` is allowed by ``*``.
     """
     exact_rule = policy.get(tool, _MISSING)
     rule_by_key: _RuleByKey = {}
@@ -107,7 +109,7 @@ def _rule_in(policy: Mapping[str, Rule], tool: str, *aliases: str) -> Allow | As
     return _strictest(rule_by_key, tool)
 
 
-def _restrictions(policy: Mapping[str, Rule], names: tuple[str, ...]) -> tuple[_RuleByKey, _RuleByKey]:
+def _restrictions(policy: Mapping[str, Rule], tool_names: tuple[str, ...]) -> tuple[_RuleByKey, _RuleByKey]:
     """Return the rules of the patterns that match any of a tool's names, and those of the unreadable keys for it.
 
     Both results are by key. The rule of an unreadable key is always an `Ask`, even if the policy says `Deny`, because
@@ -115,20 +117,22 @@ def _restrictions(policy: Mapping[str, Rule], names: tuple[str, ...]) -> tuple[_
     """
     matching: _RuleByKey = {}
     unreadable: _RuleByKey = {}
-    for text, rule in policy.items():
-        key = parse_key(text)
+    for key_text, rule in policy.items():
+        parsed_key = parse_key(key_text)
         # The caller handles "*" and exact names.
-        if text in ("*", *names) or key.is_name:
+        if key_text in ("*", *tool_names) or parsed_key.is_name:
             continue
         if isinstance(rule, Allow):
-            _warn(f"the policy's key {text!r} allows nothing; give Allow() exact names, or use a policy function")
-        elif any(map(key.matches, names)):
-            matching[text] = _validated(rule, names[0])
-        elif any(map(key.mentions, names)):
-            unreadable[text] = rule if isinstance(rule, Ask) else Ask()
-            _warn(_UNREADABLE.format(text))
-        elif key.has_foreign_syntax:
-            _warn(_UNREADABLE.format(text))
+            _warn(f"the policy's key {key_text!r} allows nothing; give Allow() exact names, or use a policy function")
+        elif any(map(parsed_key.matches, tool_names)):
+            matching[key_text] = _validated(rule, tool_names[0])
+        # The key is unreadable, and seems to be meant for this tool.
+        elif any(map(parsed_key.mentions, tool_names)):
+            unreadable[key_text] = rule if isinstance(rule, Ask) else Ask()
+            _warn(_UNREADABLE.format(key_text))
+        # The key is unreadable, but not meant for this tool.
+        elif parsed_key.has_foreign_syntax:
+            _warn(_UNREADABLE.format(key_text))
     return matching, unreadable
 
 
@@ -169,6 +173,8 @@ def _strictest_ask(ask_by_key: dict[str, Ask], tool: str) -> Ask:
 def _strictness(config: ApprovalConfig) -> tuple[int, ...]:
     """Return a sort key that is greater for stricter approval settings. Earlier items weigh more."""
     return (
+        # Stricter means: no automatic approval, more approvals, named approvers, excluded people (two items), no
+        # `channels`, fewer names that may answer, and an expiry.
         not config.auto_approve_on_timeout,
         config.required_approvals,
         bool(config.approvers),

@@ -216,7 +216,6 @@ class Approvals:
             host_key: the key of the `ctx.host` in which people are asked. Default: the key that `_host_key` returns.
         """
         # This `ctx.host` has the approval, and also the execution of a tool with ``durable=False``, which has no step.
-        # @@SKIP
         hosted_records = host_records(host_key or f"{run.label} {call_id}")
         # The step's name lacks the prefixes that toolsets add, so try each suffix: for "db_read", both "db_read" and
         # "read".

@@ -177,22 +177,20 @@ class StepBackend(CallableOperationBackend[StepSettings]):
             arguments: the tool's arguments. A further try with other arguments may get another idempotency key.
         """
         run = run_of(ctx)
-        step_name, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
-        if run.ran_without_step(step_name, call):
-            warn(
-                f"{step_name} runs again at each replay of this run, because an earlier release did not store its result"
-            )
+        step, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
+        if run.ran_without_step(step, call):
+            warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
         function_call, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
         settings = with_declared_options(settings or self._settings(name), user_call.function)
-        stored = await _tool_step(ctx, step_name, call, function_call.outcome, settings, changes, arguments, user_call)
+        stored = await _tool_step(ctx, step, call, function_call.outcome, settings, changes, arguments, user_call)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
         if "result" in stored:
             return load_tagged(stored["result"])
         # The function is not a step. Only a step can wait for a limit, so fail the run if the function has one.
         reject_limit(name, settings.get("limit"), stored["not_a_step"])
-        warn(f"{step_name} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
+        warn(f"{step} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
         # The function has just returned in this pass, so do not call it a second time.
         if function_call.unstorable:
             return function_call.unstorable[0]
@@ -200,7 +198,7 @@ class StepBackend(CallableOperationBackend[StepSettings]):
         async def again() -> Any:
             return await body()
 
-        return await current_context().host(again(), key=f"{run.label} {ctx.tool_call_id} {step_name}")
+        return await current_context().host(again(), key=f"{run.label} {ctx.tool_call_id} {step}")
 
     def execution_attempt(self) -> int:
         return current_step().attempt

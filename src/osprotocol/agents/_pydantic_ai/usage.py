@@ -53,8 +53,7 @@ def metered(usage: RunUsage, added: dict[str, Any]) -> Iterator[None]:
     Neither a copy nor a difference can therefore show which step added what. Instead, while any step is metered, the
     object's class is swapped for a subclass that reports each change to the current task's meter.
     """
-    # `added` may already hold the usage of earlier tries.
-    # @@SKIP
+    # `added` may already hold the usage of earlier tries, which is not charged again.
     before, meter = as_usage(added), _Meter(usage, added)
     token = _meter.set(meter)
     _step_count_by_usage_id[id(usage)] += 1
