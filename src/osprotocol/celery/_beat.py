@@ -1,9 +1,17 @@
 """Sends Celery's periodic tasks from the workers, in place of ``celery beat``.
 
-An entry is one item of Celery's setting `beat_schedule`. For each entry, `Beat` defines a task of this library that
-sends the entry's message, so the message is sent once however many workers run. If the entry's timing can be written as
-a rule (a cron expression or an interval), that task gets a declared schedule and the engine starts it. Any other entry
-is custom: `_bridge.py` calls `Beat.poll_custom_entry` in a loop to find out when it is due.
+An *entry* is one item of Celery's setting `beat_schedule`, and its *timing* is Celery's object `entry.schedule`. For
+each entry, `Beat` defines a *sender*: a task of this library, and so a workflow, that sends the entry's message once
+however many workers run. If the timing can be written as a *rule* (a cron expression or an interval), the sender gets a
+*schedule* of this library, and the engine starts it.
+
+Any other entry is *custom*. In every worker, `_bridge.py` calls `Beat.poll_custom_entry` in a loop. The workers
+coordinate only through the sender's runs, which form a chain:
+
+1. The first run has the idempotency key `_FIRST_RUN_KEY`. It sends nothing, and only records a starting time.
+2. The creation time of the newest run is when the entry was last due. Each worker asks the timing if it is due again.
+3. If so, the worker starts a run with the idempotency key ``after NEWEST_ID``. All workers derive the same key, so only
+   one run starts. It has the labels `_WAIT_LABEL` and `_LAST_DUE_LABEL`.
 """
 
 from __future__ import annotations
@@ -30,14 +38,14 @@ from osprotocol.errors import ScheduleNotFoundError
 T = TypeVar("T")
 _log = logging.getLogger("osprotocol")
 _RUN_RETENTION = timedelta(hours=1)
-"""How long the runs that send entries are kept."""
+"""How long the runs of senders are kept."""
 _WAIT_LABEL = "celery-wait"
 """The label of a custom entry's run that holds the seconds to wait before the entry's schedule is checked again."""
 _LAST_DUE_LABEL = "celery-last-at"
 """The label of a custom entry's run that holds the time of the previous run.
 
-It keeps the idempotency keys of the entry's messages unique. If an entry is removed and added again, its new runs have
-the same IDs as the deleted ones.
+It keeps the idempotency keys of the entry's messages unique. A run's ID derives from its idempotency key, so if an
+entry is removed and added again, its new chain of runs repeats the IDs of the deleted one.
 """
 _FIRST_RUN_KEY = "first"
 """The idempotency key of a custom entry's first run, which sends nothing and only records a starting time."""
@@ -56,6 +64,7 @@ def rule_of(schedule: Any) -> str | timedelta | None:
         if schedule.relative or has_fraction_of_second:
             return None
         return schedule.run_every or None  # An interval of zero has no rule either.
+    # With this deadline, Celery skips an occurrence that is too late, which a rule cannot express.
     if type(schedule) is schedules.crontab and schedule.app.conf.beat_cron_starting_deadline is None:
         return _cron_expression(schedule)
     return None
@@ -83,14 +92,18 @@ def _cron_field(values: list[int], size: int) -> str:
     `size` is the number of possible values of the field.
     """
     if len(values) > 2:
-        stride = values[1]  # This is the distance between the values, if they begin at 0 and are evenly spaced.
+        # This is the distance between the values, if they begin at 0 and are evenly spaced. Days and months begin at 1,
+        # so they never get a stride.
+        stride = values[1]
         if stride > 1 and values == list(range(0, size, stride)):
             return f"*/{stride}"
     return "*" if len(values) == size else ",".join(map(str, values))
 
 
 def workflow_name(app: Any, entry_name: str) -> str:
-    """Return the name of the task that sends an entry, ``beat.APP.ENTRY``. The task's schedule has the same name."""
+    """Return the name of an entry's sender, ``beat.APP.ENTRY``. The sender's schedule has the same name."""
+    # `name_for` appends a checksum to an invalid name. Apply it to the prefix first, so that all senders of an
+    # application begin alike; `Beat.delete_removed` finds them by that.
     prefix = name_for(f"beat.{app.main or 'celery'}.")
     return name_for(f"{prefix}{entry_name}")
 
@@ -182,10 +195,10 @@ class _EntrySender(Scheduler):
 
 
 class Beat:
-    """Defines a task for each entry of a Celery application. The task sends the entry's message.
+    """Defines a sender for each entry of a Celery application.
 
     Attributes:
-        custom_entries: the entries that have no rule, each with its task. The caller must poll them with
+        custom_entries: the entries that have no rule, each with its sender. The caller must poll them with
             `poll_custom_entry`.
     """
 
@@ -203,14 +216,14 @@ class Beat:
             self._define(entry)
 
     def _define(self, entry: Any) -> None:
-        """Define the task that sends an entry, with a declared schedule if the entry has a rule."""
+        """Define an entry's sender, with a schedule if the entry has a rule."""
 
         async def send(is_due: bool = True) -> None:  # An async step does not wait for a free slot in Celery's pool.
             """Send a periodic task of Celery."""
             if is_due:
                 step = current_step()
-                key = step.idempotency_key + step.labels.get(_LAST_DUE_LABEL, "")
-                await _in_thread(lambda: self._send(entry, key))
+                message_key = step.idempotency_key + step.labels.get(_LAST_DUE_LABEL, "")
+                await _in_thread(lambda: self._send(entry, message_key))
 
         name = workflow_name(self._app, entry.name)
         title = title_for(str(entry.name))
@@ -219,13 +232,14 @@ class Beat:
         # The last run of a custom entry records when it was last due, so it must not expire. `poll_custom_entry` prunes
         # those runs.
         keep = None if rule is None else _RUN_RETENTION
-        defined = osprotocol.task(name=name, title=title, queue=BRIDGE_QUEUE, schedule=rule, zone=zone, keep=keep)(send)
+        sender = osprotocol.task(name=name, title=title, queue=BRIDGE_QUEUE, schedule=rule, zone=zone, keep=keep)(send)
         if rule is None:
-            self.custom_entries.append((entry, defined))
+            self.custom_entries.append((entry, sender))
 
     def _send(self, entry: Any, key: str) -> None:
-        # Call the handlers only at the first send. Celery's worker calls them when it starts, and must be the first to
-        # take what they need, such as a port.
+        # The handlers set up tools such as Sentry, which this process needs too. They also run in Celery's worker,
+        # another process, when that starts. Wait until the first send, so that Celery's worker is the first to take a
+        # resource such as a port.
         with self._init_lock:
             while self._uncalled_handlers:
                 self._call_handler(self._uncalled_handlers.pop(0))
@@ -241,10 +255,9 @@ class Beat:
             _log.exception("the handler %r of beat_init failed", handler)
 
     async def poll_custom_entry(self, client: Client, entry: Any, send: Task[..., None, Any]) -> float:
-        """Start the task `send` if a custom entry is due, and return the seconds until the next check.
+        """Start the sender `send` if a custom entry is due, and return the seconds until the next check.
 
-        Every worker calls this. The workers share no state except the newest run of `send`, whose creation time is when
-        the entry was last due.
+        The module's docstring describes the chain of runs that this extends.
         """
         runs = (await client.runs(workflow=send.name, limit=1)).items
         if not runs:
@@ -270,6 +283,7 @@ class Beat:
         if is_due:  # All workers derive the same key from the newest run, so only one new run starts.
             labels = {_WAIT_LABEL: f"{wait_s:g}", _LAST_DUE_LABEL: f"{last_due_at.timestamp():.3f}"}
             await client.start(send.with_options(key=f"after {newest.id}", labels=labels))
+            # Prune only after the start, so that the newest run always remains.
             await client.prune(older_than=_RUN_RETENTION, workflow=send.name)
         return wait_s
 
@@ -285,9 +299,11 @@ class Beat:
         # Read the workers after the schedules. A new worker registers before it stores its schedules, so in this order
         # its entries cannot be mistaken for removed ones.
         served = await served_workflows(client) if entry_schedules or senders_with_runs else set()
+        # Either there is nothing to clean up, or no running worker shows which entries still exist.
         if not served:
             return
         for name in senders_with_runs - served:
+            # This skips the senders of entries with a rule, which the next loop handles.
             await _delete_custom_runs(client, name)
         for schedule in entry_schedules:
             if schedule.name not in served:
@@ -297,7 +313,7 @@ class Beat:
 
 
 async def _delete_custom_runs(client: Client, name: str) -> None:
-    """Delete the runs of the task `name` if it belongs to a custom entry.
+    """Delete the runs of the sender `name` if it belongs to a custom entry.
 
     Otherwise an entry that is added again would count from its old run, and repeat what ``celery beat`` has sent
     meanwhile.

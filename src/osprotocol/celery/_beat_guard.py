@@ -5,8 +5,12 @@ scheduler that is given only with beat's option ``-S``. Duplicates cannot be fil
 say which entry it is from, and before Celery 5.7 not even that it is from beat. So this module wraps the methods with
 which beat's scheduler sends.
 
-A declared entry is one that workers send. A custom scheduler keeps its own copy of it, which is called edited if it
-differs from the original, as after a change in Django's admin.
+A *declared* entry is one that workers send; beat sends all others as usual. A custom scheduler keeps its own copy of a
+declared entry, which is *edited* if it differs from the original, as after a change in Django's admin. Beat then takes
+the entry over, by pausing the workers' schedule.
+
+`entry.schedule` is Celery's timing. The *workers' schedule* is a `Schedule` of this library in the database. It exists
+only for an entry with a *rule*, that is, if `rule_of` can write the timing as a cron expression or an interval.
 """
 
 from __future__ import annotations
@@ -51,6 +55,7 @@ def guard_beat() -> None:
 
 def _install_guard(sender: Any, **_: Any) -> None:
     """Wrap the scheduler of `sender`, which is beat's `Service`, in the guard for its kind. Receives `beat_init`."""
+    # In both cases, workers send no entries, so beat may send them all.
     if not uses_bridge(sender.app) or has_custom_scheduler(sender.app):
         return
     scheduler = sender.scheduler
@@ -149,13 +154,16 @@ class _CustomSchedulerGuard(_SchedulerGuard):
         if rule_of(self._declared[entry.name].schedule) is None:
             # An entry without a rule has no stored schedule. Workers have taken it on once its task has a run.
             name = workflow_name(self._scheduler.app, entry.name)
+            # This client needs no event loop, and is independent of any Django transaction.
             return any(blocking(detached=True).runs(workflow=name, limit=1))
         schedule = self._stored_schedules().get(entry.name)
         if schedule is None:
             return False
+        # The remaining time is negative for an overdue entry, so this is when the entry became due.
         due_at = datetime.now(UTC) + entry.schedule.remaining_estimate(_last_run_of(entry))
         if entry.name in self._resumed_at_by_name:
             return bool(self._resumed_at_by_name[entry.name] <= due_at)
+        # A schedule that has started a run is already in operation.
         return bool(schedule.info.last_run or schedule.info.created_at <= due_at)
 
     def _stored_schedules(self) -> dict[str, Any]:
@@ -168,7 +176,10 @@ class _CustomSchedulerGuard(_SchedulerGuard):
         }
 
     def _hand_over(self, is_edited_by_name: dict[str, bool]) -> None:
-        """Pause the workers' schedules of edited entries, and resume those whose edit is undone."""
+        """Pause the workers' schedules of edited entries, and resume the schedules of entries whose edit is undone.
+
+        A schedule that a person has paused stays paused.
+        """
         schedule_by_name = self._stored_schedules()
         for name, is_edited in is_edited_by_name.items():
             if is_edited and not self._is_edited_by_name.get(name):

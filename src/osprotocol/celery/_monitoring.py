@@ -1,8 +1,11 @@
 """Answers Celery's `inspect` commands and queries for the length of a queue, from the database.
 
-With a broker, the workers and the broker would reply. Here the process that asks builds the same replies itself, from
-the runs and from the description that each worker has stored. `_control.py` and `_transport.py` call this
-module.
+With a broker, the workers and the broker would reply. Here the process that asks builds the same replies itself.
+`_control.py` calls `inspect`, and `_transport.py` asks about queues.
+
+A worker appears in two forms. `WorkerInfo` is its public listing. `WorkerRecord` adds whether it is stopping and, in
+`celery`, its *description*: Celery's own answers to `active_queues` and `registered`, which the worker stored when it
+started. `name_for` converts Celery's name of a queue to this library's.
 """
 
 from __future__ import annotations
@@ -29,6 +32,7 @@ INSPECTIONS = ("active", "active_queues", "registered")
 def healthy_workers() -> list[WorkerInfo]:
     """Return the running workers of the bridge that have no known problem, such as missing heartbeats."""
     running = [worker for worker in blocking(detached=True).workers() if worker.status == "alive"]
+    # Only workers of the bridge serve `BRIDGE_QUEUE`.
     return [worker for worker in running if BRIDGE_QUEUE in worker.queues and worker.problem is None]
 
 
@@ -42,6 +46,7 @@ def inspect(channel: Any, method: str, arguments: dict[str, Any], workers: list[
 
     The workers of a host share a node name, and Celery keeps only one reply per name, so their answers are merged.
     """
+    # These are the task attributes that the caller has passed to ``registered(...)``.
     if arguments.get("taskinfoitems"):
         raise NotImplementedError("osprotocol.celery does not support arguments of registered(); read app.tasks")
     records = worker_records()
@@ -79,6 +84,7 @@ def _registered_tasks(worker: WorkerInfo, record: WorkerRecord, with_builtins: b
 
 
 def _active_tasks(channel: Any, worker: WorkerInfo, *, is_safe: bool) -> list[dict[str, Any]]:
+    # Only the runs of Celery's tasks have the label `TASK_ID_LABEL`.
     return [_task_info(channel, run, node_name_of(worker), is_safe) for run in executing_runs(worker.id, TASK_ID_LABEL)]
 
 
@@ -87,6 +93,7 @@ def _task_info(channel: Any, run: ExecutingRun, node: str, is_safe: bool) -> dic
 
     `is_safe` is Celery's option ``safe``, which asks for the arguments as text instead of as values.
     """
+    # The run's input has the whole Celery message, and `args` and `kwargs` as texts for people.
     message = channel.Message(json.loads(run.arguments["message"]), channel=channel, accept=["application/json"])
     args, kwargs = run.arguments["args"], run.arguments["kwargs"]
     if not is_safe:
@@ -109,6 +116,7 @@ def _task_info(channel: Any, run: ExecutingRun, node: str, is_safe: bool) -> dic
 
 def queue_length(queue: str) -> int:
     """Return the number of tasks that are due in a queue, and have not begun."""
+    # Runs of `CANCELLED_WORKFLOW` only report a cancellation to Celery, and are not tasks.
     return sum(count for workflow, count in waiting_runs(name_for(queue)).items() if workflow != CANCELLED_WORKFLOW)
 
 

@@ -1,7 +1,12 @@
 """Defines a task of this library for each Celery task. Its step lasts while Celery's pool executes the task.
 
 The step, `deliver`, hands the run's message to Celery's worker (`_process.py`) and returns the outcome of that
-delivery. Some outcomes are not final, such as a busy pool or a rate limit, so `_until_settled` repeats the step.
+delivery. The work is in `BridgeTasks._deliver`. Some outcomes are not final, so `_until_settled` repeats the step:
+
+    BUSY                the pool had no free slot; repeated at once
+    REQUEUED            Celery rejected the message with ``requeue=True``; repeated after a delay
+    THROTTLED           the task must wait for its rate limit; repeated after a sleep
+    SKIPPED             a person has supplied the result; repeated at once, so that Celery reports it
 
 An outcome is a dict. Outcomes are stored in the journal, so their keys must not change:
 
@@ -68,10 +73,11 @@ class Throttle:
         self._created_at = self._free_at = self._booked_until = now
 
     def postpone(self, now: float, previous: Outcome) -> Outcome | None:
-        """Return None if a task may go to Celery now, or else a `THROTTLED` outcome with its turn.
+        """Reserve a task's place, and return None if the task may go to Celery now, or else a `THROTTLED` outcome.
 
-        This also reserves the task's place: its share of the rate if it may go, and otherwise its turn. `previous` is
-        the outcome of the same run's previous step, or empty.
+        `previous` is the outcome of the same run's previous step, or empty. For example, at one task per second, three
+        tasks arrive at time 0. The first may go, and the others book the turns 1 and 2. A fourth that arrives at time 1
+        books turn 3, behind them.
         """
         soon = now + _SHORT_WAIT_S
         booked_at = previous.get("booked", now)
@@ -134,6 +140,7 @@ class BridgeTasks:
         throttle = Throttle(per_second, time.time()) if per_second else None
         _deliveries[name] = functools.partial(self._deliver, acks_late, throttle)
         defined = osprotocol.task(name=name, title=title, queue=self._queue, at_most_once=not acks_late)(deliver)
+        # ``@task`` has generated a workflow function that executes the step once. Make it repeat the step.
         defined.function = _until_settled(defined.function)
 
     async def _deliver(self, acks_late: bool, throttle: Throttle | None, message: str, previous: Outcome) -> Any:
@@ -148,8 +155,10 @@ class BridgeTasks:
             postponed = throttle.postpone(time.time(), previous)
             if postponed is not None:
                 return postponed | {"run": run_id}
+        # Pass new revocations to Celery first, so that it does not begin a revoked task.
         client = await self._catch_up()
         if is_skipped:
+            # `call` invokes the method of that name of `Consumer` in `_consumer.py`, and waits for the outcome.
             outcome = await self._celery.call("skip", message, previous["value"])
         else:
             was_requeued = previous.get("state") == REQUEUED
@@ -192,6 +201,7 @@ def is_not_logged_by_celery(record: logging.LogRecord) -> bool:
     """
     fields = vars(record)
     is_about_celery_task = fields.get("workflow") in _deliveries
+    # A log record with an error but no step is about the run as a whole.
     is_about_failed_run = fields.get("error_type") and fields.get("step") is None
     return not (is_about_celery_task and is_about_failed_run)
 
@@ -204,6 +214,7 @@ async def _has_lost_worker(client: Client, run_id: str) -> bool:
     """
     with suppress(EngineError):
         run = await client.get(run_id)
+        # `snapshot.event` is the number of the run's newest event. In the usual case, no events need to be read.
         if (last_event_number := run.snapshot.event) <= _EVENTS_AT_FIRST_CLAIM:
             return False
         claims = 0  # Counts the claims since the last completed step.
@@ -251,6 +262,7 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _is_outcome(step_result: Any) -> bool:
+    """Return whether a step's result is an outcome from `BridgeTasks._deliver`, and not a value from a person."""
     return isinstance(step_result, dict) and "state" in step_result and "run" in step_result
 
 
