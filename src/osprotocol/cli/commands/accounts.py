@@ -3,6 +3,9 @@
 They work directly on the server's database through `session.services`, which rejects the URL of a server. Nobody signs
 in, so the audit log attributes a change to the operating system user, except that `osp away` attributes it to the
 absent user. `audit_export.py` adds `osp audit export`. The docstrings of the commands are their help texts.
+
+`session.write(value, text)` prints `value` as JSON with ``--json``, and otherwise `text`. `say` prints a hint to
+standard error, and `clean` escapes control characters. For a user or a token, `workflows=None` means all workflows.
 """
 
 from __future__ import annotations
@@ -213,7 +216,8 @@ async def user_change(
         raise CommandError("--group and --no-groups contradict each other; use one of them")
     password_hash = _read_password_hash() if password_stdin else None
     async with session.services() as services:
-        # None leaves a property as it is. An empty list of groups, or an empty account, removes it.
+        # In this call, None leaves a property as it is, so `all_workflows` is needed to lift the limit. An empty list
+        # of groups, or an empty account, removes it.
         changed = await services.users.change(
             name,
             roles=role or None,
@@ -280,6 +284,7 @@ async def away(
         raise CommandError("use --deputy NAME and --until TIME, or --back")
     ends_at = None if until is None else parse_end_time(until, "--until")
     async with session.services() as services:
+        # Here --by names the absent user.
         person = by or operating_system_user()
         if by is None and await services.users.find(person) is None:
             raise CommandError(f"{person!r}, your name on this machine, is not a user; add --by NAME")

@@ -140,6 +140,7 @@ async def cancel(
 
     async def act(execution: Execution[Any]) -> str:
         outcome = await execution.cancel(reason, by=by, graceful=graceful)
+        # Otherwise the run has not ended yet, for example because its cleanup code is running.
         return outcome if outcome == "cancelled" else CANCELLING
 
     if runs and len(runs) == 1 and not chosen:
@@ -195,6 +196,7 @@ async def retry(
             options = "--again, --failure, --ended-since and --run"
             raise CommandError(f"--now is for runs that have not ended; leave out {options}")
         return await _apply_in_bulk(session, runs, chosen, c.RetryNow(by=by or ""))
+    # --failure and --ended-since count as filters too, so they select the bulk path.
     chosen.update(ended_filter(failure, ended_since))
     if runs and len(runs) == 1 and not chosen:
         return await _retry_one(session, runs[0], target, again=again, by=by)
@@ -218,6 +220,7 @@ async def _retry_one(session: Session, run: str, target: str | None, *, again: b
         snapshot = (await original.retry(again=again, by=by)).snapshot
         # This is a warning that the retry repeats the sagas that were rolled back, or "" if there is nothing to report.
         saga_warning = await saga_clause(original, snapshot.id)
+    # `stuck` is the reason why a run cannot continue. If that is a missing worker, suggest commands for this machine.
     if not session.is_remote and (snapshot.stuck or "").startswith(_NO_WORKER_PREFIX):
         osp = session.command_prefix
         advice = f"start one with: {osp} worker TARGET  (or execute it here: {osp} retry {original.id} --run TARGET)"
@@ -264,7 +267,8 @@ async def _apply_in_bulk(
 
     Exactly one of `runs` and `run_filter` must be given. Return the highest exit code of the results.
     """
-    # An option with an empty value, as from an unset shell variable, must not silently select all runs.
+    # Raise an error for an option with an empty value, as from an unset shell variable. It must not silently select all
+    # runs.
     reject_empty(dict.fromkeys(run_filter._empty_options, ""))
     if bool(runs) == bool(run_filter):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
@@ -279,6 +283,7 @@ async def _apply_in_bulk(
             matching_runs = await selector.all()
             run_ids = [run.id for run in matching_runs]
         action = action._replace(by=action.by or client.person)
+        # This is the text for a result without a message of its own, such as "paused".
         success_text = ACTION_BY_COMMAND[type(action)].done
         exit_code = ExitCode.SUCCESS
         async for result in apply_command(engine, run_ids, action, snapshots=matching_runs):

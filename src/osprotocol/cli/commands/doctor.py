@@ -6,6 +6,9 @@ accounts.
 
 Each check returns findings with the level ``good``, ``note`` or ``bad``; any ``bad`` one makes the exit code 1. An
 incident is one cause of work not happening, such as a workflow without a worker; `_services/incidents/` detects them.
+A `Finding` is made of the check's name, the level and a text.
+
+To add a check of the second stage, yield it from `_client_checks`, with the tables that it reads.
 """
 
 from __future__ import annotations
@@ -99,6 +102,7 @@ class _StuckRunChecks:
 
     async def check_incidents(self) -> list[Finding]:
         """Report each incident with its effects and the stuck runs that it explains, then what is healthy."""
+        # The snapshot holds the facts that are read from the database. `find_incidents` applies the rules to them.
         health = await take_health_snapshot(self._services.database, is_thorough=True)
         incidents = find_incidents(health)
         findings = []
@@ -108,6 +112,7 @@ class _StuckRunChecks:
                 findings.append(Finding("stuck", "bad", text))
             else:
                 findings.append(_finding_of(incident, incident_line(incident)))
+            # An effect is another incident that this incident causes.
             findings += [_finding_of(effect, f"as a result: {incident_line(effect)}") for effect in incident.effects]
         return [*findings, *_healthy_findings(health, incidents)]
 
@@ -155,6 +160,7 @@ def _reason_not_to_open(findings: list[Finding]) -> str | None:
     for check in _CHECKS_NEEDED_TO_OPEN:
         if level_by_check.get(check) == "bad":
             return f"first correct '{check}'"
+    # The database is missing or outdated. A diagnosis must not change it.
     if level_by_check.get("schema") != "good":
         return "that would create or upgrade the database"
     return None
@@ -172,6 +178,7 @@ def _client_checks(client: Client) -> Iterator[_Check]:
     yield _Check("workers", lambda: _check_workers(client), ("workers", "runs"))
     yield _Check("runs", stuck_run_checks.check_runs, run_tables)
     yield _Check("requests", lambda: _check_requests(client), run_and_account_tables)
+    # None means nearly all tables. The next check reads none, since it only reports what the two before it found.
     yield _Check("incidents", stuck_run_checks.check_incidents, tables=None)
     yield _Check("stuck", stuck_run_checks.check_unexplained, tables=())
     yield _Check("addresses", lambda: _check_notifications(services), run_and_account_tables)
@@ -228,6 +235,7 @@ async def _check_audit_log(services: Services) -> list[Finding]:
 
 async def _check_notifications(services: Services) -> list[Finding]:
     """Report approvers who have no address."""
+    # An address is where a person gets notifications, such as an e-mail address.
     unreachable = await services.addresses.unreached_approvers()
     if unreachable:
         names = _abbreviated(
@@ -258,12 +266,12 @@ async def _check_guards(services: Services) -> list[Finding]:
         for request_id, problem in problems:
             if problem.kind == kind:
                 request_ids_by_text.setdefault(problem.text, []).append(request_id)
-        groups = list(request_ids_by_text.items())
+        texts_with_request_ids = list(request_ids_by_text.items())
         findings += [
             Finding("guards", "note", f"{_abbreviated(request_ids)}: {clean(text)}")
-            for text, request_ids in groups[:_MAX_LISTED]
+            for text, request_ids in texts_with_request_ids[:_MAX_LISTED]
         ]
-        if unlisted_count := sum(len(request_ids) for _, request_ids in groups[_MAX_LISTED:]):
+        if unlisted_count := sum(len(request_ids) for _, request_ids in texts_with_request_ids[_MAX_LISTED:]):
             findings.append(Finding("guards", "note", f"and {unlisted_count} more requests like these"))
     return findings
 

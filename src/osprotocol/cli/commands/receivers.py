@@ -63,6 +63,7 @@ async def receiver_add(
     from osprotocol._services.webhooks.receivers import Receiver
     from osprotocol.server.signatures import SCHEMES, decode_secret
 
+    # The help of --scheme lists these names by hand.
     if scheme.lower() not in SCHEMES:
         raise CommandError(f"--scheme: must be one of {', '.join(SCHEMES)}, not {scheme!r}")
     scheme = scheme.lower()
@@ -133,4 +134,5 @@ async def receiver_remove(session: Session, name: Name) -> None:
     if session.json:
         session.write({"name": name}, "")
     else:
+        # `say` prints to standard error, whereas `session.write` would print the text to standard output.
         say(f"{name} removed")

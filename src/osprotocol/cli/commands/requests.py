@@ -5,8 +5,11 @@ doubt. An interrupt is an input request from a LangGraph ``interrupt()``; it can
 answered with a value.
 
 The answering commands take the id of a request or of a run. For a run's id, `find_run_or_request` returns no request,
-and the command means the run's only open request of a suitable kind. Other command modules import the options `By` and
-`Reason` from here.
+and the command means the run's only open request of a suitable kind. So does `request_id=None` for the methods of
+`Execution`. Other command modules import the options `By` and `Reason` from here.
+
+A command's parameter `request` is the id as it was typed. `seen` identifies the version of the request that the person
+has read. `write` prints data to standard output, and `say` prints hints to standard error.
 """
 
 from __future__ import annotations
@@ -100,6 +103,7 @@ async def inbox(
 
 
 def _row(request: Request, closed: bool) -> tuple[object, ...]:
+    # An approver who has reassigned the request is replaced by the new person. Empty means that anyone may answer.
     approvers = ", ".join(current_approvers(request))
     if request.required_approvals > 1:
         approvers = f"{approvers or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
@@ -124,10 +128,12 @@ def _prompt_text(request: Request) -> str:
     The details are the request's message, followed by the changes that approvers made. If there are no changes, the
     values of the payload that the prompt does not mention take their place.
     """
+    # Facts are (name, text) pairs for the payload's values that the prompt does not mention.
     facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt, locale_decimal_mark())
     details = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
     if changes := changes_of(request):
         details = f"changed: {summary(changes)}"
+    # This omits the part of the message that says why the request was asked again.
     if message := message_without_problem(request):
         details = f"{message} {details}".strip()
     return f"{short(request.prompt)} ({short(details, _MAX_DETAIL_CHARACTERS)})" if details else short(request.prompt)
@@ -202,6 +208,7 @@ async def delegate(
         session.write(delegated, f"{delegated.id}: {to} can answer for {by or client.person}")
 
 
+# `cli/registry.py` appends `price`, a warning about the consequences, to the help.
 @command("respond", price=f"if you accept a recorded result, {_consequences.ACCEPT}")
 async def respond(
     session: Session,
@@ -228,6 +235,7 @@ async def respond(
             answer = await _read_answer(session, open_request, value)
         except InputEndedError:
             raise CommandError("no answer; the request stays open") from None
+        # Look these up before answering, so that a wrong --alike fails before anything has changed.
         similar_requests = await _requests_with_same_mismatch(client, open_request) if alike else []
         # With "alike", each run also accepts the same edit at its other positions.
         if alike and answer in ("accept", {"action": "accept"}):
@@ -286,6 +294,7 @@ async def only_open_request(execution: Execution[Any], kinds: tuple[str, ...], a
     `answer` matters if the run is also held because its database was restored from a backup. The answer ``retry`` then
     selects that hold's request, and any other answer selects the other requests.
     """
+    # For the kind "approval", this falls back to interrupts if no approval is open.
     matching = open_requests_for(execution.requests, kinds)
     if "attention" in kinds:
         meant_ids = request_ids_meant_by(answer, {request.id: request.payload for request in matching})

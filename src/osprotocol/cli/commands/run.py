@@ -142,6 +142,7 @@ async def run(
     """
     workflow, schema = await find_target(session, target)
     attempt_timeout = _timeout_of(timeout, on_timeout)
+    # --queue has two meanings; see `_queue_of_run`.
     queues = chosen_queues(queue, "--queue") if queue else None
     executes_elsewhere = detach or each is not None or session.is_remote
     options = RunOptions(
@@ -162,6 +163,7 @@ async def run(
     new_run = _NewRun(target, workflow, await input_from(session, workflow, schema, words))
     if detach:
         return await _start_detached(session, new_run)
+    # `foreground.follow` takes a function that gets a client and returns the run to follow.
     foreground = Foreground(session, target, workflow, queues=queues, answers=scripted_answers, wait=wait, quiet=quiet)
     return await _continue_or_start(foreground, new_run)
 
@@ -193,6 +195,7 @@ async def _continue_or_start(foreground: Foreground, new_run: _NewRun) -> int:
     # The log lines that the interrupted run has already written are not printed again.
     foreground = replace(foreground, shown_log_number_by_run={interrupted.run_id: interrupted.log_number})
     if interrupted.choice is Choice.RESTART:
+        # This cancels the interrupted run, and starts the new one.
         return await foreground.follow(new_run.start, replaces=interrupted.run_id)
     return await foreground.follow(lambda client: client.get(interrupted.run_id, new_run.workflow))
 
@@ -203,8 +206,11 @@ def _queue_of_run(
     """Return the queue that ``--queue`` assigns to the run, or None to keep the workflow's own queue.
 
     If another process executes the run, the option simply names the run's queue. Otherwise it names the queues that
-    this process serves. The run then keeps its workflow's queue if that is among them. If not, it goes to the named
-    queue that is neither the default queue nor declared by a workflow, if there is one.
+    this process serves. For a workflow in the default queue, where another workflow declares the queue ``mail``:
+
+    - ``--queue default,gpu``: None, because the workflow's own queue is served.
+    - ``--queue mail``: None, because a declared queue is taken to be meant for the workflows that declare it.
+    - ``--queue gpu``: ``gpu``, because no workflow declares that queue.
 
     Raises:
         CommandError: more than one queue qualifies.
@@ -232,6 +238,7 @@ async def find_target(session: Session, target: str) -> tuple[Workflow[..., Any]
         async with session.connect() as client:
             for info in client.workflows():
                 if info.name == target:
+                    # This is a stand-in that can start runs of the server's workflow, without its code.
                     return served_workflow(info), info.input_schema
             if ":" not in target and not target.endswith(".py"):
                 raise UnknownWorkflowError(target, tuple(info.name for info in client.workflows()))
@@ -253,9 +260,11 @@ async def input_from(
         raise CommandError(f"{subject} is missing; use {arguments_usage(schema)}", "input")
     if session.interactive:
         try:
+            # `as_named_fields_by_shape` puts a lone value under its parameter's name, to show which fields are missing.
             value = await ask_missing_fields(Terminal(), as_named_fields_by_shape(value, schema), schema, root=schema)
         except InputEndedError:
             raise CommandError(f"{subject} is missing", "input") from None
+    # This converts the JSON value to positional and keyword arguments.
     return workflow.parameters.read(value)
 
 
@@ -271,6 +280,7 @@ async def _start_detached(session: Session, new_run: _NewRun) -> int:
     session.write(snapshot, snapshot.id)
     if had_already_ended(snapshot, began_at) and not session.json:
         say(Hints(session.command_prefix, new_run.target, session.is_remote).ended_earlier(snapshot))
+    # `stuck` is the reason why the run cannot begin: a pause, or else a missing worker.
     elif is_pause(snapshot.stuck):
         say(clean(snapshot.stuck))
     elif snapshot.stuck and not session.is_remote:

@@ -5,7 +5,8 @@ gets tables and summaries, a pipe gets stable tab-separated columns, and ``--jso
 modules import the shared options and `find_run_or_request`, `ended_filter` and `all_requests` from here.
 
 A value over 64 KiB is stored apart from its record. The record then has only a preview and a `LargeValue` reference,
-with which `Execution.read_value` reads the whole value.
+with which `Execution.read_value` reads the whole value. That size is the limit for text output; ``--json`` gets values
+of up to 1 MiB (`MAX_INLINE_BYTES`) in full.
 """
 
 from __future__ import annotations
@@ -131,6 +132,7 @@ def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: boo
     A terminal gets the columns TITLE and ARGUMENTS only if some run has a value for them. A pipe always gets TITLE, and
     gets ARGUMENTS only for a search, because scripts rely on the number of columns.
     """
+    # A custom title is one that does not just repeat the workflow's name. An excerpt is the start of the arguments.
     has_titles = not is_stdout_terminal() or any(map(custom_title, runs))
     has_excerpts = is_search or (is_stdout_terminal() and any(run.excerpt for run in runs))
 
@@ -250,6 +252,7 @@ async def show(
             write(to_json({**run.to_wire(), "input": run_input, "result": result, **large_value_fields, **list_fields}))
             return
         requests = execution.requests
+        # These are the current states of the runs that this run's steps have started.
         started_runs = await read_started_runs(engine, run, steps)
     shown = ShownRun(
         run=run,
@@ -288,6 +291,7 @@ async def _shown_result(session: Session, execution: Execution[Any]) -> tuple[An
 
     A large result is replaced by its preview, except that ``--json`` gets results of up to 1 MiB in full.
     """
+    # `_value` is the result as stored JSON text, which `preview` reads without loading a large value.
     if execution._value is None:
         await execution.result  # This raises an error that says why the result is missing.
     result, large = preview(execution._value)
@@ -366,6 +370,7 @@ async def logs(
         if tail is not None:
             # A negative limit reads that many lines from the end of the log.
             tail_lines = await execution.read_logs(limit=-tail)
+            # The loop below prints the lines after this number, and so begins with the first line of the tail.
             last_line_number = tail_lines[0].number - 1 if tail_lines else 0
         while True:
             # Check the status before reading, so that no line written just before the end is missed.
@@ -381,6 +386,7 @@ async def logs(
             await asyncio.sleep(_POLL_INTERVAL_S)
             await execution.refresh()
         if follow_task is not None:
+            # The run has ended. Let the task print the rest of the streamed text.
             await follow_task
 
 
