@@ -159,6 +159,7 @@ class CheckpointLog:
                 await saver.aput(config, checkpoint, load(entry["metadata"]), versions)
 
     def _pack_channel(self, name: str, value: Any) -> str | list[str]:
+        """Pack a channel's value like `_pack`, but reuse the digests of a list's unchanged items."""
         return self._list_caches[name].convert(value) if type(value) is list else self._store(value)
 
     def _pack(self, value: Any) -> str | list[str]:

@@ -49,8 +49,8 @@ class Visit:
     Attributes:
         executions: the number of executions so far, including the current one.
         key: the idempotency key; None until the first execution has begun or was found in the journal.
-        is_from_old_release: old releases only: whether 0.2.0 may have executed the visit. Each execution had its own key,
-            which all its tools shared.
+        is_from_old_release: old releases only: whether 0.2.0 may have executed the visit. Each execution had its own
+            key, which all its tools shared.
         guard: notices when an execution no longer asks a question that a person has answered; see
             `skipped_answers.py`.
         _key_prefix: the prefix of all keys of this run.
@@ -232,6 +232,7 @@ class NodeCalls(BaseCallbackHandler):
         self._lock = threading.Lock()
 
     def _note_effect(self) -> None:
+        """Count a possible effect. `AnswerGuard` raises if the code has thereby skipped an answered question."""
         note_for_call("effects", 1)
         self.visit.guard.note_effect()
 

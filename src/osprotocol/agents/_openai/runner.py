@@ -51,6 +51,7 @@ def install() -> None:
             return await run(cls, starting_agent, input, **options)
 
     async def run_in(inner: AgentScope, agent: Agent[Any], input: Any, options: dict[str, Any]) -> RunResult:
+        """Run an agent in the scope `inner`. The variable needs no reset, since the host has its own context."""
         scope_variable.set(inner)
         return await durable_run(Runner, agent, input, **options)
 
