@@ -291,7 +291,7 @@ class ScopedEngine:
             async for batch in batches:
                 visible = [redact_model(part, fully=self._is_viewer) for part in batch]
                 for index, part in enumerate(batch):
-                    # A part's `key` is the position of its step. `ended` marks the end of that step's parts.
+                    # A part's `key` is the position of its step. `ended` marks the end of that step's try.
                     if part.ended:
                         redactor_by_position.pop(part.key, None)
                     elif isinstance(part.data, str):

@@ -3,8 +3,8 @@
 `compose_message` turns a *digest* (everything that is due at one address) into a `NotificationMessage`. A digest holds
 three kinds of items: open requests, results of runs that the recipient started (or of requests in those runs), and
 problems such as failed runs. A single item gets a message of its own, and several get a message with lists.
-`channels.py` calls it, and passes the message to a channel's sender. A message has *paragraphs*, then one link, and then
-*notes*, which are lines of small print.
+`channels.py` passes the message to a channel's sender. A message has *paragraphs*, then one link, and then *notes*,
+which are lines of small print.
 
 A message has a request's prompt and what approvers changed, but not the whole payload. Pass all text that runs or
 people wrote through `sanitize`. Instants are microseconds since the epoch. A `RequestState` is the stored row of

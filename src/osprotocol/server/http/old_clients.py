@@ -5,9 +5,9 @@ send no version, and reject unknown values of a closed set and unknown fields be
 `OldClientMiddleware` recognizes them and has an `_Exchange` rewrite their responses; every other caller costs one check
 of the User-Agent. The route that starts runs calls `translate_start`.
 
-The two clients send identical requests, except to start, retry or gate a run (a *gate* is an approval that is added to
-a run from outside). The release that such a request *reveals* is kept in a cookie for that client, and in the database
-for later clients with the same token. What a response keeps of its nested fields depends on the release:
+The two clients send identical requests, except to start, retry or gate a run (to *gate* is to add a question for people
+to a run from outside). The release that such a request *reveals* is kept in a cookie for that client, and in the
+database for later clients with the same token. What a response keeps of its nested fields depends on the release:
 
 - `FIRST`: only the fields that both releases accept.
 - `SECOND` or `_UNKNOWN`: also the fields that 62416b8 added, unless they have their default value. So 376b92e can read

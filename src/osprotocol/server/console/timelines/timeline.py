@@ -297,7 +297,10 @@ class Timeline:
         return timeline
 
     def find(self, url_key: str) -> Bar | None:
-        """Return the latest bar with this URL key or key, or else with this position; None if there is none."""
+        """Return the latest bar with this URL key or key, or else with this position; None if there is none.
+
+        The search by position finds a request, whose key is its id.
+        """
         for bar in reversed(self.bars):
             if url_key in (bar.key, bar.url_key):
                 return bar
@@ -388,7 +391,8 @@ class Timeline:
         """Add a bar for each skipped undo, and mark the bars of a block that has rolled back."""
         position = event.key or ""
         data = event.data if isinstance(event.data, dict) else {}
-        # `UndoTracker` must see every event, to follow the rollbacks. It returns the undos that this event skips.
+        # `UndoTracker` follows the rollbacks. It returns the undos that a person has skipped, or that are still owed
+        # when the run ends.
         for undo in self._undos.read(event.number, event.type, position, event.name or "", data):
             bar = self._add_operation_bar(undo.position, "step", undo.name, event.at)
             bar.is_undo = True
@@ -424,10 +428,10 @@ class Timeline:
             self.pauses.append(Span(pause.name, event.at, reason=pause.reason))
 
     def _restore_reused_bar(self, event: Event | EventHead, data: dict[str, Any]) -> bool:
-        """Make the old bar current again if the event only reuses a result from before a retry; return whether so.
+        """Restore a bar that was set aside if the event only reuses its result; return whether it was restored.
 
-        A reused result is an end event with the old bar's name and no ``startedAt``. In either case, the old bar stops
-        being reusable.
+        A reused result is an end event with the old bar's name and no ``startedAt``. Whether restored or not, the old
+        bar stops being reusable.
         """
         bar = self._reusable_bars.pop(event.key or "", None)
         if bar is None or event.type not in _END_EVENTS or "startedAt" in data or bar.name != event.name:
