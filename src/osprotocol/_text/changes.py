@@ -43,6 +43,7 @@ class FieldChange(NamedTuple):
     """Whether the field was absent, and is null now."""
 
     def __str__(self) -> str:
+        # The texts are equal if they cannot show the difference, as with two masked secrets.
         return f"{self.field} changed" if self.old == self.new else f"{self.field}: {self.old} → {self.new}"
 
 
@@ -50,11 +51,13 @@ def changes_of(request: Request) -> list[FieldChange]:
     """Return how a request's payload differs from the original that the run submitted; empty if it was not edited."""
     if request.original is None:
         return []
+    # The schema says which fields are declared as secrets or as Decimals.
     return changes_between(request.original, request.payload, request._redaction_schema)
 
 
 def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -> list[FieldChange]:
     """Return the fields in which two JSON values differ, amounts first. A changed secret is named, not shown."""
+    # `fully` also masks what a field's name or the schema marks as secret.
     redacted_before, redacted_after = (redact(value, fully=True, schema=schema) for value in (before, after))
     changes = []
     for old_path, new_path in _differences(before, after, old_path=(), new_path=()):
@@ -63,14 +66,19 @@ def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -
         path = new_path or old_path or ()
         adds_null = old_path is None and _is_null_at(redacted_after, path)
         changes.append(FieldChange(_label_of(path), *_truncate(old_text, new_text), adds_null=adds_null))
+    # `is_amount` tests only the last word, so it works on a label such as "Items 1, Unit price" too.
     return sorted(changes, key=lambda change: not is_amount(change.field))
 
 
 def conversions_between(approved: Any, loaded: Any, schema: Mapping[str, Any]) -> list[FieldChange]:
     """Return the unexpected changes that loading an approved value into its Python type has made.
 
-    A validator may change a value after people have approved it. These changes are expected, and left out: another
-    notation of the same number or time, a field shown as computed after approval, and an absent field that became null.
+    A validator may change a value after people have approved it. The result is used only for a warning about that.
+    These changes are expected, and left out:
+
+    - A number or a time has another notation, such as ``5`` and ``5.0``.
+    - A computed field, for which approvers saw the placeholder `PENDING`, has got its value.
+    - An absent field has become null.
 
     Args:
         approved: the JSON value that was approved.
@@ -79,11 +87,11 @@ def conversions_between(approved: Any, loaded: Any, schema: Mapping[str, Any]) -
     """
 
     def is_expected(change: FieldChange) -> bool:
-        # If both texts are numbers, or both are times, only their values count.
+        # The first parser that accepts both texts decides. These are the display texts from `_text_at`, so ``5 EUR``
+        # and ``5.00 EUR`` do not parse, and count as different.
         for parse in (Decimal, datetime.fromisoformat):
             with suppress(ArithmeticError, ValueError):
                 return parse(change.old) == parse(change.new)
-        # `PENDING` is the text that approvers see in place of a computed field.
         return change.old == PENDING or change.adds_null
 
     changes = changes_between(_normalized(approved, schema), _normalized(loaded, schema), schema)
@@ -99,6 +107,7 @@ def _normalized(value: Any, schema: Mapping[str, Any], path: Path = ()) -> Any:
     if isinstance(value, list):
         items = [_normalized(item, schema, (*path, index)) for index, item in enumerate(value)]
         return sorted(items, key=canonical) if any(branch.get("uniqueItems") for branch in schema_branches) else items
+    # `OTHER_NAMES` is our schema keyword that maps an object's aliases to the names of its properties.
     name_by_alias = {alias: name for branch in schema_branches for alias, name in branch.get(OTHER_NAMES, {}).items()}
     return {name_by_alias.get(key, key): _normalized(part, schema, (*path, key)) for key, part in value.items()}
 
@@ -132,13 +141,13 @@ def _differences(before: Any, after: Any, old_path: Path, new_path: Path) -> Ite
 
 def _label_of(path: Path) -> str:
     """Return a path as a label for people: ``("items", 0, "unit_price")`` becomes ``Items 1, Unit price``."""
-    name = ""
+    label = ""
     for part in path:
         if isinstance(part, int):
-            name = f"{name or 'Item'} {part + 1}"
+            label = f"{label or 'Item'} {part + 1}"
         else:
-            name = f"{name}, {humanized(part)}" if name else humanized(part)
-    return " ".join(redact_text(name).split())[: 2 * _MAX_VALUE_CHARACTERS] or "Value"
+            label = f"{label}, {humanized(part)}" if label else humanized(part)
+    return " ".join(redact_text(label).split())[: 2 * _MAX_VALUE_CHARACTERS] or "Value"
 
 
 def _is_null_at(redacted: Any, path: Path) -> bool:
@@ -151,7 +160,11 @@ def _is_null_at(redacted: Any, path: Path) -> bool:
 
 
 def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) -> str:
-    """Return the text for a part of a redacted value. `path` is None if the value lacks that part."""
+    """Return the text for a part of a redacted value. `path` is None if the value lacks that part.
+
+    The first form that fits is used: an amount with its currency, None or a boolean in words, a number, plain text, or
+    JSON. `conversions_between` parses these texts, so a change here can change what it reports.
+    """
     if path is None:
         return "(not set)"
     parent = None
@@ -160,8 +173,11 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
             return MASK  # it is inside a secret
         parent, value = value, value[part]  # type: ignore[index]
     name = str(path[-1]) if path else ""
+    # An amount beside a currency field becomes "1,249.50 EUR". ``mark=None`` says that the reader's decimal mark is
+    # unknown, so numbers are written to read alike with a point or a comma.
     if isinstance(parent, dict) and (money := amounts_in(parent, mark=None).get(name)):
         return money
+    # Attached files and links become one-line descriptions.
     value = with_documents_described(value)
     if value is None:
         return "(none)"
@@ -169,6 +185,7 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
         return "Yes" if value else "No"
     if number := number_text(name, value, mark=None):
         return number
+    # A Decimal is a string in JSON. If the schema declares one, write "1.250" as "1.25", which nobody reads as 1250.
     if isinstance(value, str) and any(DECIMAL in branch for branch in branches_at(schema or {}, path)):
         value = unambiguous(value)
     # An empty string, or one with unusual whitespace, is shown as JSON so that the difference is visible.

@@ -73,6 +73,7 @@ class CallRecord:
     def __init__(self, storage: CallStorage | None = None) -> None:
         self._storage = storage
         self.decisions: dict[str, Any] = {}
+        # A key begins with a prefix that belongs to its run.
         self._key_prefix = "" if storage is None else key_prefix()
         self._try_counts, self._passage_counts = Counter[str](), Counter[str]()
         self.fields: dict[str, Any] = {} if storage is None else storage.load()
@@ -115,6 +116,7 @@ class CallRecord:
     def key(self) -> str | None:
         """The call's idempotency key, or None if the call has not begun."""
         key: str | None = self.fields.get("key")
+        # `store_key` has left the run's prefix out.
         return key and complete_key(key, self._key_prefix)
 
     @property
@@ -141,19 +143,21 @@ class CallRecord:
         """
         digest = digest_of_arguments(tool, arguments)
         self._try_counts[digest] += 1
-        is_first = self._try_counts[digest] == 1
+        is_first_with_digest = self._try_counts[digest] == 1
         original_digest = next(iter(self._try_counts))  # that of the call's very first try
         is_original = digest == original_digest
 
         def enter() -> None:
+            # This is the running step. `use_keys` below replaces the idempotency key that its code sees.
             step = agent_step()
             key = self.key
-            if is_original and is_first:
+            if is_original and is_first_with_digest:
                 self.store_key(step.idempotency_key)
             elif key is not None:
                 step.use_keys(lambda: key if is_original else f"{key}:{digest}")
             elif is_original:
                 # Old releases only: a later try finds no key if 0.3.0 made the earlier ones, each with its own key.
+                # `may_have_own_approval` reads this field, and `store_key` saves it.
                 self.fields["asked_tries"] = self._try_counts.total()
                 self.store_key(step.idempotency_key)
 
@@ -197,7 +201,7 @@ class CallRecord:
 
 
 class _UntakenCall(NamedTuple):
-    """A call that has not begun, or will begin again, with its record."""
+    """A call that has not begun, or will begin again, with its record. `ResponseCalls.take` removes it."""
 
     call: ModelToolCall
     record: CallRecord
@@ -228,10 +232,9 @@ class ResponseCalls:
         return CallRecord.in_code([self._name, call.id], index, call.tool, call.arguments)
 
     def find(self, call: ModelToolCall) -> CallRecord:
-        """Return the record of a call that has not been taken.
+        """Return the record of a call that has not been taken, creating one if middleware has made the call up.
 
-        Middleware may have changed the call's arguments, so the id and the tool suffice for a match. If middleware has
-        made the call up, a new record is created.
+        Middleware may have changed the call's arguments, so the id and the tool suffice for a match.
         """
         candidates = [untaken for untaken in self._untaken if untaken.call.id_and_tool == call.id_and_tool]
         if not candidates:
@@ -262,11 +265,12 @@ class ResponseCalls:
         if run is None or run.has_more_to_replay:
             return
         for call, record in self._untaken:
+            # A record with fields belongs to a call that has already been handled, so leave it as it is.
             if call.id_and_tool not in ids_and_tools and not record.fields:
                 record.update(blocked=BLOCKED)
 
 
 def has_lone_verdicts() -> bool:
-    """Return whether an earlier pass has stored a record that `CallRecord.of_verdict` created."""
+    """Return whether an earlier pass has stored a *lone verdict*: a record from `CallRecord.of_verdict`."""
     run = workflow_run()
     return run is not None and run.has_lone_verdicts()

@@ -1,9 +1,16 @@
 """Decides whether an agent may make a tool call, and words the decision for the model.
 
-A *policy* maps each call to a *rule*: `Allow`, `Ask` or `Deny` (`policy.py`). It is either a mapping, whose keys are
-tool names or patterns, or a function. An adapter first finds the current rule, and makes a `CallVerdict` of it
-(`_verdicts.py`), which keeps the rule that the call got in an earlier pass. It then calls `decide` or `apply_verdict`,
-which ask people if necessary and return a `CallDecision`.
+The user's *policy* (`policy.py`) is a mapping, whose keys are tool names or patterns, or a function. An adapter takes
+each call through these stages:
+
+1. The *rule* is what the policy says today: `Allow`, `Ask` or `Deny`. See `current_rule`.
+2. The *verdict* (`CallVerdict` in `_verdicts.py`) is the rule that applies. It keeps the rule that the call got in an
+   earlier pass, even if the policy has changed.
+3. The *decision* is the final yes or no, after people have answered an `Ask`. `decide` and `apply_verdict` return it as
+   a `CallDecision`, which is the public `Decision` of `consent.py` with a notice for the model.
+
+A policy *names* a tool if it has the exact name as a key or, for a function, compares the tool with that name. To find
+out, `names` calls the user's function an extra time.
 """
 
 from __future__ import annotations
@@ -43,6 +50,7 @@ class CallDecision(NamedTuple):
 
 def may_restrict(policy: Policy, tool: str) -> bool:
     """Return whether a policy might deny a new call of a tool, or require an approval for it."""
+    # A function's rule may depend on the arguments. A mapping's does not, so empty arguments suffice.
     return callable(policy) or not isinstance(rule_for(policy, tool, {}), Allow)
 
 
@@ -52,13 +60,18 @@ def has_rule(policy: Policy, tool: str) -> bool:
 
 
 def singles_out(policy: Policy, tool: str, arguments: dict[str, Any]) -> bool:
-    """Return whether a policy names a tool, or restricts it with a pattern other than ``*``."""
+    """Return whether a policy names a tool, or has another key than ``*`` that restricts it."""
+    # `_restrictions` returns two dicts: the matching patterns, and the unreadable keys such as ``Bash(rm:*)``.
     return names(policy, tool, arguments) or (not callable(policy) and any(_restrictions(policy, (tool,))))
 
 
 def rule_with_aliases(policy: Policy, tool: str, aliases: list[str], arguments: dict[str, Any]) -> Allow | Ask | Deny:
-    """Return the rule for a call of a tool that has several names. A pattern may match any of the names."""
+    """Return the rule for a call of a tool that has several names.
+
+    The patterns of a mapping may match any of the names. Exact keys and policy functions see only `tool`.
+    """
     rule = None if callable(policy) else _rule_in(policy, tool, *aliases)
+    # `rule_for` calls a function, and returns the default `Ask` for a mapping in which no key applies.
     return rule or rule_for(policy, tool, arguments)
 
 
@@ -84,15 +97,16 @@ async def decide(verdict: CallVerdict, key: str, schema: Mapping[str, Any] | Non
             them.
 
     Returns:
-        The outcome, or None if people must be asked but cannot be, because this is a step or no workflow is running.
+        The decision, or None if people must be asked but cannot be, because this is a step or no workflow is running.
     """
     ctx = workflow_context()
 
     async def ask_people(rule: Ask) -> Decision:
         assert ctx is not None
-        edit = None if schema is None or problems_of_schema(schema) else schema
+        # Without a schema, approvers cannot edit the arguments.
+        edit_schema = None if schema is None or problems_of_schema(schema) else schema
         return await ctx.host(
-            ask(ctx, rule, verdict.tool, dict(verdict.arguments), edit, _asks_despite_invalid_arguments), key=key
+            ask(ctx, rule, verdict.tool, dict(verdict.arguments), edit_schema, _asks_despite_invalid_arguments), key=key
         )
 
     if ctx is None and isinstance(verdict.rule, Ask):
@@ -102,10 +116,11 @@ async def decide(verdict: CallVerdict, key: str, schema: Mapping[str, Any] | Non
 
 async def apply_verdict(verdict: CallVerdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> CallDecision:
     """Apply a verdict, and return the decision with its notice for the model. `ask_people` is called for an `Ask`."""
+    # This returns at once for `Allow` and `Deny`. After an approval, the policy may still deny the call.
     decision = await _apply(verdict, ask_people)
     notice = decision.reason
-    # Old releases only: if a release up to 0.2.0 has delivered the decision, later records contain its wording, which
-    # was the bare reason.
+    # The notice becomes part of the conversation, and so of later records. Releases up to 0.2.0 gave the model the bare
+    # reason, so a replay of their decisions must keep that.
     if not verdict.is_from_old_release:
         if decision.allowed and decision.arguments != verdict.arguments:
             notice = edit_notice(decision.by, decision.arguments)
@@ -116,25 +131,31 @@ async def apply_verdict(verdict: CallVerdict, ask_people: Callable[[Ask], Awaita
 
 
 def edit_notice(by: tuple[str, ...], arguments: dict[str, Any]) -> str:
-    """Return the text that precedes the result of a call whose arguments the people in `by` have edited."""
+    """Return the text that precedes the result of a call whose arguments the people in `by` have edited.
+
+    The text becomes part of the model's input in later records, so a new wording affects the replay of unfinished runs.
+    `langchain.py` and `_claude/hooks.py` call this too.
+    """
     return f"{', '.join(by)} changed the arguments of this call to {arguments}.\n\n"
 
 
 def stop_if_removed(tool: str, arguments: dict[str, Any], history: CallHistory) -> None:
-    """Stop the run if the journal has this call of a tool that the agent no longer has.
+    """Stop the run if a replay needs the record of this call, but the agent no longer has the tool.
 
-    Call this only for an unknown tool. If the journal has no such call, for example because the model has made the name
-    up, nothing happens.
+    Call this only for an unknown tool. Nothing happens if the journal has no such call, for example because the model
+    has made the name up. `history` has the call's records that this pass has yet to replay.
 
     Raises:
         CancelledError: the run was stopped.
     """
+    # Take the records of the tool's step if an earlier pass has started it, or else those of its approval.
     if history.has_begun:
         records = history.execution
     elif history.question_about(tool, arguments) is not None:
         records = history.questions
     else:
         return
+    # Stop only inside `ctx.host`, and only if no retry of the run has freed the position of the first record.
     if current_host() is not None and records and records[0].is_position_kept:
         text = (
             f"The journal has a call of the tool {tool!r}, which the agent no longer has. "
@@ -146,8 +167,8 @@ def stop_if_removed(tool: str, arguments: dict[str, Any], history: CallHistory) 
 def _asks_despite_invalid_arguments(question: str, payload: dict[str, Any]) -> bool:
     """Return whether to ask people about a call although its arguments do not fit the tool's schema.
 
-    Old releases only: the answer is False if late 0.1 (62416b8) made the call. That release denied such a call
-    without a record, so a replay of its journal may ask only if the journal has the request.
+    Normally they are asked. Old releases only: late 0.1 (commit 62416b8) denied such a call without a record. So during
+    the replay of a `ctx.host` that 0.1 began, they are asked only if the journal has the request.
     """
     host = current_host()
     if host is None or not (host.has_old_steps and host.is_replaying):

@@ -5,8 +5,12 @@ or change its result. Guards are not steps, because they may use `ctx` and keep 
 they may read a database that has changed since, and then decide differently. The call's record (`_calls.py`) therefore
 stores what they did the first time, and that takes precedence.
 
-A *try* is one execution of the tool that the guards ask for. Their *answer* is what they finally return or raise. A
+A *try* is one execution of the tool that the guards ask for. It has a *label*, which identifies it across passes, and
+an *outcome*, which is a digest of its result or ``error``. The guards' *answer* is what they finally return or raise. A
 *passage* is one trip of the call through the guards; there is another after an approval or an interrupt.
+
+For example, a guard redacts a tool's result by rules from a database. On replay, the try has its recorded outcome, but
+the rules have changed. The model still gets the text that was recorded, and not the guard's new answer.
 """
 
 from __future__ import annotations
@@ -165,10 +169,11 @@ class Guards:
     def has_recorded_answer(self) -> bool:
         """Whether the record has the guards' answer, and the tries so far have had the recorded outcomes."""
         end = self._recorded_end
+        # The recorded passage may have further tries, which this pass has yet to make.
         return end is not None and end.outcomes[: len(self._outcomes)] == self._outcomes
 
     def _answer_at(self, end: _PassageEnd) -> Any:
-        """Return the stored answer with which a passage has ended."""
+        """Return the stored answer with which a passage has ended. If `end` omits it, it is that of the last try."""
         return self._last_try_answer if end.answer is None else end.answer
 
     @property
@@ -233,6 +238,7 @@ class Guards:
         Without the delay, the run could be parked for another call's approval before these guards' answer is stored.
         """
         self._allow_parking()
+        # `is_gone` means that this pass is over, for example because the run has been parked.
         if self._recorded_end is None and not self._run.is_gone:
             self._end_parking_delay = self._run.delay_parking(_MAX_PARKING_DELAY_S)
 
@@ -253,12 +259,14 @@ class Guards:
         try:
             answer = await guards()
         except (Exception, _NotAgain) as raised:
+            # An interrupt leaves the call unfinished, unless an earlier pass has already finished it.
             if isinstance(raised, self.control_flow_errors) and not self.has_recorded_answer:
                 raise
             answer = error = raised
         has_skipped_tries = await self._replay_skipped_tries(answer)
         new_answer = self._dump_answer(answer, error)
         end = self._recorded_end
+        # If both answers are equal, the guards' own object is returned or raised at the end.
         if end is not None and end.outcomes == self._outcomes:
             recorded_answer = self._answer_at(end)
             if recorded_answer != new_answer:
@@ -322,7 +330,11 @@ class Guards:
         return error
 
     def _store(self, answer: _StoredAnswer, *, is_failure: bool) -> None:
-        """Record the end of the passage. The record is saved once the replay has caught up."""
+        """Record the end of the passage. The record is saved once the replay has caught up.
+
+        The stored keys are ``after`` for the outcomes, ``answer`` unless it is that of the last try, and, for a
+        failure, ``attempt`` with the run's `retry_id`.
+        """
         end: dict[str, Any] = {"after": self._outcomes}
         if answer != self._last_try_answer:
             end["answer"] = answer

@@ -30,7 +30,7 @@ class Device(NamedTuple):
         name: the device's name, for display.
         endpoint: the URL at the browser vendor's push service.
         key, auth: the subscription's public key and authentication secret, as browsers encode them.
-        created_at: when the user added the device.
+        created_at: when the user added the device, in microseconds since 1970.
     """
 
     id: str
@@ -58,11 +58,14 @@ class Devices:
         Raises:
             UserNotFoundError: there is no such user.
             InvalidOptionError: the endpoint is not an https URL, or the user has too many devices.
+            LimitExceededError: the endpoint is too long.
 
         Survives a crash: the device with its audit record, or neither.
         """
         if not endpoint.startswith("https://"):
             raise InvalidOptionError("endpoint", "must be a URL with https")
+        # This checks only the URL's form; `is_private` would allow plain HTTP. The host's network is checked when a
+        # message is sent.
         check_url(endpoint, is_private=False)
         device_id = hash_of(endpoint)[:_ID_CHARACTERS]
 
@@ -76,6 +79,8 @@ class Devices:
                 limit = f"at most DEVICES_PER_PERSON = {limits.DEVICES_PER_PERSON} are allowed; remove one first"
                 raise InvalidOptionError("devices", limit)
             transaction.execute("put_device", device_id, owner, name, endpoint, key, auth, transaction.now)
+            # `acting` is the person whose request the server is handling, and `by` is recorded if there is none. The
+            # None means that the record concerns no run.
             transaction.audit("device.add", acting.get(), None, {"device": name}, by=user)
 
         await self._database.write(add)
@@ -88,6 +93,7 @@ class Devices:
         """
 
         def remove(transaction: Transaction) -> None:
+            # `try_execute` returns whether a row was deleted.
             if transaction.try_execute("delete_device", id, identity(user)):
                 transaction.audit("device.remove", acting.get(), None, {"device": id}, by=user)
 

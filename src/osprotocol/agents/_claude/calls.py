@@ -6,7 +6,10 @@ hook, which commits the call's `CallRecord`. `session.py` first calls `ProcessCa
 calls the hooks `after_call` and `after_batch`.
 
 A call is *open* while the transcript has no result for it. A hook can *defer* a call, which ends the process; the next
-process *resumes* that call before it asks the model. A *turn* is one call of `run_claude`. The fields of a record are:
+process *resumes* that call before it asks the model. A call is *checked* once Claude has asked our PreToolUse hook about
+it, and *waiting* while that hook has deferred it and it has no result. A *turn* is one call of `run_claude`.
+
+A `TranscriptCall` (`transcript.py`) is a call as the conversation shows it. Its `record` has these fields:
 
 - ``key``: the idempotency key, which the call has once the policy has let it pass.
 - ``answer``, ``hooks``: the outputs of our PreToolUse hook, and of the user's.
@@ -84,6 +87,7 @@ class ProcessCalls:
         shares_key: bool,
     ) -> None:
         self._transcript, self._step_key, self._shares_key = transcript, key, shares_key
+        # With `setting_sources` None, Claude may load its settings files. Only an empty list rules that out.
         has_settings = options.setting_sources != [] or options.settings or options.plugins
         hooks = (options.hooks or {}).get("PostToolUse", ())
         self._filter_count = (1 if has_settings else 0) + sum(len(matcher.hooks) for matcher in hooks)
@@ -140,6 +144,8 @@ class ProcessCalls:
             fields = call.record.fields
             if call not in open_calls and _is_cut_off(call, unfinished_files):
                 self._cut_off.append(call)
+            # At this point, `added` has entries only if an earlier try, or this recovery, has written some. The
+            # directory of the last call wins.
             if transcript.added and call not in self.queued:
                 self.directory = fields.get("directory", self.directory)
 
@@ -168,6 +174,7 @@ class ProcessCalls:
         """
         fields = call.record.fields
         result = {"content": fields.get("result", fallback)}
+        # A call without a recorded result gets `fallback`, which is an error.
         if fields.get("failed", True):
             result["is_error"] = True
         content = [{"type": "tool_result", "tool_use_id": call.id, **result}]
@@ -199,6 +206,7 @@ class ProcessCalls:
         self.checked.append(call)
         self._unanswered.append(call)
         self._transcript.store_new_entries()
+        # The record is empty, so no earlier process has seen this call.
         if not call.record.fields:
             self._inherit_from_cut_off(call)
         return call
@@ -211,6 +219,7 @@ class ProcessCalls:
             timeout_s = _SUBAGENT_TIMEOUT_S
         else:
             timeout_s = RESPONSE_TIMEOUT_S
+        # Claude makes the resumed call before any other, so only the first hook can be about it.
         call = self.resumed if self.is_resuming(id) and not self.checked else None
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
@@ -234,10 +243,11 @@ class ProcessCalls:
 
         `agent_id` names a subagent, and is empty for the main agent.
         """
-        taken = {(call.response, call.index) for call in (*self.checked, self.refused) if call is not None}
+        handled_calls = {(call.response, call.index) for call in (*self.checked, self.refused) if call is not None}
         for call in self._transcript.calls:
+            # The name of a subagent's file contains the subagent's id.
             is_of_agent = agent_id in call.file if agent_id else not call.is_of_subagent
-            if is_of_agent and call.is_open and call.id == id and (call.response, call.index) not in taken:
+            if is_of_agent and call.is_open and call.id == id and (call.response, call.index) not in handled_calls:
                 return call
         return None
 
@@ -249,8 +259,10 @@ class ProcessCalls:
         """
         if call.record.key is not None:
             return
-        is_taken = any(other.record.key == self._step_key for other in (*self.checked, *self._transcript.calls))
-        if is_taken and not self._shares_key:
+        is_step_key_taken = any(
+            other.record.key == self._step_key for other in (*self.checked, *self._transcript.calls)
+        )
+        if is_step_key_taken and not self._shares_key:
             call.record.store_key(f"{self._step_key}:{call.response[:8]}{call.index}")
         else:
             call.record.store_key(self._step_key)
@@ -298,24 +310,24 @@ class ProcessCalls:
         # After `abort`, do not store the error, so that a retry makes the call again.
         if self.failure is not None and "error" in hook_input:
             return {}
-        answer = {} if hook is None else await hook(hook_input, id, context)
+        hook_output = {} if hook is None else await hook(hook_input, id, context)
         call = self.find_checked(id, hook_input.get("agent_id", ""))
         if call is None or hook_input.get("is_interrupt"):
-            return answer
+            return hook_output
         # The user's hook may have replaced the tool's result, under either of two names.
-        output = answer.get("hookSpecificOutput", {})
-        result = output.get("updatedMCPToolOutput", hook_input.get("tool_response"))
-        result = output.get("updatedToolOutput", result)
+        specific_output = hook_output.get("hookSpecificOutput", {})
+        result = specific_output.get("updatedMCPToolOutput", hook_input.get("tool_response"))
+        result = specific_output.get("updatedToolOutput", result)
         # The result is final if there is no filter, or if the only filter is `hook` and has not blocked it.
         seen_filter_count = 0 if hook is None else 1
-        is_final = self._filter_count == seen_filter_count and "decision" not in answer
+        is_final = self._filter_count == seen_filter_count and "decision" not in hook_output
         # Only for MCP tools does a hook see the result in the form that the model gets.
         has_models_form = call.tool.startswith("mcp__") and isinstance(result, list | str)
         if not (is_final and has_models_form):
             result = call.record.fields.get("result", _RESULT_LOST)
         has_failed = "error" in hook_input
         await self.commit(call, hook_input, result=hook_input.get("error", result), failed=has_failed, executed=True)
-        return answer
+        return hook_output
 
     async def after_batch(self, hook_input: Any, id: str | None, context: Any) -> Any:
         """Commit the results of a response's calls just before the model gets them. This is the PostToolBatch hook.
@@ -350,6 +362,7 @@ class ProcessCalls:
             call = next((candidate for candidate in self._unanswered if candidate.id == block.tool_use_id), None)
             if call is not None:
                 self._unanswered.remove(call)
+                # Store the changes to the workflow's variables first, so that the result is never durable without them.
                 await self._changes.store()
                 call.record.commit(result=block.content or "", failed=bool(block.is_error))
 

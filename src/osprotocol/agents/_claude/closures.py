@@ -1,9 +1,21 @@
 """Finds the workflow's variables that the user's callbacks can change, so that a replay can restore them.
 
 The Claude Agent SDK passes no `context` or `deps` object to tools and hooks, so users keep state in closures. A
-replayed step does not call those callbacks, and their changes would be lost. `run_claude` therefore passes
-`ClosureVariables.shared` to `as_step`, which records changes to these objects and repeats them on replay. It runs the
-step's body through `watch`, and the whole step inside `restored`.
+replayed step does not call those callbacks, and their changes would be lost. A callback can change a variable in two
+ways:
+
+- In place, as in ``notes.append(x)``. `as_step` records such changes to the objects that it gets as `shared`, and
+  repeats them on replay.
+- By assignment, as in ``nonlocal count; count += 1``. `as_step` cannot see that, so the values of these variables are
+  copied into a dict, the *mirror*, which is one of the shared objects.
+
+`run_claude` (`agents/claude.py`) runs each step like this::
+
+    with variables.restored():  # at the end: mirror -> variables
+        await as_step(..., partial(variables.watch, body), shared=variables.shared)  # variables -> mirror
+
+`_claude/variables.py` also uses `shared`, `refresh` and `restored`, inside a running step, so that the changes survive
+a crash.
 """
 
 from __future__ import annotations
@@ -21,14 +33,17 @@ _CALLBACK_LIBRARIES = ("claude_agent_sdk", "mcp")
 
 
 class ClosureVariables:
-    """The variables of this run that the callbacks in `holders` can change. Data from outside the run is left out.
+    """The variables of this run that some callbacks can change. Data from outside the run is left out.
 
-    `as_step` sees only changes in place, and not an assignment to a ``nonlocal`` variable. The values of such variables
-    are therefore mirrored in a dict, which is shared under the name ``nonlocal``.
+    Args:
+        *holders: the callbacks, or objects that contain them, such as the SDK's hook matchers and MCP servers.
 
     Attributes:
-        shared: the objects by name, for the argument of `as_step`; None if there are none.
-        _nonlocal_values: the dict that mirrors the ``nonlocal`` variables.
+        shared: the objects by name, for the argument of `as_step`, with the mirror under ``nonlocal``; None if there
+            are none.
+        _variables: the `CallbackVariables` that the search in `_runtime/callback_variables.py` has found. Its `objects`
+            can be changed in place, and its `cells` hold the ``nonlocal`` variables. Both are by variable name.
+        _nonlocal_values: the mirror. `shared` holds this very dict, so update it and never replace it.
     """
 
     def __init__(self, *holders: object) -> None:
@@ -36,17 +51,22 @@ class ClosureVariables:
         self._variables = self._run.find_variables(holders, _CALLBACK_LIBRARIES)
         self._nonlocal_values: dict[str, Any] = {}
         self.refresh()
+        # ``or None`` applies to the whole union.
         self.shared = (
             self._variables.objects | ({"nonlocal": self._nonlocal_values} if self._nonlocal_values else {}) or None
         )
 
     def has_found(self, callback: object) -> bool:
-        """Return whether the search has reached a callback."""
+        """Return whether the search has visited this callback. `run_claude` uses it to test the installed SDK."""
         return id(callback) in self._variables.seen
 
     async def watch(self, body: Callable[[], Awaitable[T]]) -> T:
-        """Run the body of a step, and then copy the ``nonlocal`` variables into `shared`, to be recorded."""
-        # Old releases only: 0.2.0 ignored the callbacks of installed packages, so keep its workers from the run.
+        """Run the body of a step, and then copy the ``nonlocal`` variables into the mirror, to be recorded.
+
+        A replay skips this method, and `as_step` puts the recorded values into the mirror instead.
+        """
+        # Old releases only: 0.2.0 did not track the variables of a callback that belongs to an installed package. Raise
+        # the run's format to `STABLE_REPLAY`, which its workers do not know, so that they never execute the run.
         if self.shared and self._variables.has_installed_callback:
             self._run.require_format(STABLE_REPLAY)
         try:
@@ -56,12 +76,14 @@ class ClosureVariables:
 
     @contextmanager
     def restored(self) -> Iterator[None]:
-        """At the end of the block, assign the values that a replay has put into `shared` to the real variables."""
+        """Refresh the mirror, and after the block assign the values that have changed in it to the real variables."""
         self.refresh()
         before = dict(self._nonlocal_values)
         try:
             yield
         finally:
+            # Assign a value only if the block has changed it in the mirror, so that an assignment by another branch is
+            # not undone, and only if the variable lacks it. After an executed step, the variable already has it.
             for name, cell in self._variables.cells.items():
                 if (
                     self._nonlocal_values[name] is not before[name]
@@ -70,5 +92,5 @@ class ClosureVariables:
                     cell.cell_contents = self._nonlocal_values[name]
 
     def refresh(self) -> None:
-        """Copy the current values of the ``nonlocal`` variables into `shared`."""
+        """Copy the current values of the ``nonlocal`` variables into the mirror."""
         self._nonlocal_values.update({name: cell.cell_contents for name, cell in self._variables.cells.items()})

@@ -6,7 +6,8 @@ process, so that `run_claude` can ask people. The next process *resumes* the cal
 ours then gives the people's decision.
 
 `session.py` creates one `Hooks` per process. The records of the calls, and the hooks that run after a call, are in
-`calls.py`. The SDK calls a hook with its input, the id of the tool call, and a context.
+`calls.py`. The SDK calls a hook with its input, the id of the tool call, and a context. A hook's *answer* is the dict
+that it returns. `Hooks.decision` is something else: what people have decided about the resumed call.
 """
 
 from __future__ import annotations
@@ -124,11 +125,11 @@ class Hooks:
         Otherwise, any `refusal_notice` is added to it, once.
         """
         self._is_prompted = True
-        was_already_refused = self._calls.refused is not None
+        was_notice_given = self._calls.refused is not None
         self._calls.end_resuming()
         if self._calls.queued or self._calls.failure:
             return {"decision": "block", "reason": "Another call comes first."}
-        if was_already_refused or not (notice := self.refusal_notice()):
+        if was_notice_given or not (notice := self.refusal_notice()):
             return {}
         return {"hookSpecificOutput": {"hookEventName": "UserPromptSubmit", "additionalContext": notice}}
 
@@ -153,6 +154,7 @@ class Hooks:
         is_first = slot not in self._called_slots
         self._called_slots.add(slot)
         is_same_call = resumed is not None and self._calls.is_resuming(id) and resumed.tool == hook_input["tool_name"]
+        # Claude makes the resumed call first, so a later use of this slot is for another call, even with the same id.
         if is_first and is_same_call:
             if self.decision is not None and self.decision.arguments != hook_input["tool_input"]:
                 hook_input = {**hook_input, "tool_input": self.decision.arguments}
@@ -172,12 +174,15 @@ class Hooks:
 
     async def _before_call(self, hook_input: Any, id: str | None, context: Any) -> Any:
         """Decide whether Claude may make a call, and commit that before answering. This is our PreToolUse hook."""
+        # Claude has not begun this turn and is not meant to resume anything, so the call is left over from an earlier
+        # turn.
         if not (self._is_prompted or self._calls.resumed):
             return _hook_output("deny", permissionDecisionReason=STALE_CALL_TEXT)
         try:
             call = await self._calls.find(hook_input)
             answer = self._output_for(call, hook_input)
             permission = answer.get("hookSpecificOutput", {}).get("permissionDecision")
+            # The tool may run next, so it needs its idempotency key.
             if permission not in ("deny", "defer"):
                 self._calls.assign_key(call)
             hooks = call.record.fields.get("hooks", {}) | self._answers_by_id.pop(id, {})
@@ -191,9 +196,14 @@ class Hooks:
         return answer
 
     def _output_for(self, call: TranscriptCall, hook_input: Any) -> dict[str, Any]:
-        """Return the hook's output for a call. An empty dict leaves the decision to Claude's own rules."""
+        """Return our hook's output for a call. An empty dict leaves the decision to Claude's own rules.
+
+        The first of these that applies decides: a recorded result, the decision about the resumed call,
+        `deny_new_calls`, the recorded answer, and the policy's rule.
+        """
         tool, fields = hook_input["tool_name"], call.record.fields
         other_waiting = [other for other in self.waiting_calls() if other is not call]
+        # A deferral identifies its call only by id, so Claude could not tell which of the two to resume.
         if any(other.id == call.id for other in other_waiting):
             raise RuntimeError(f"Claude cannot wait for the approval of call {call.id}, because {tool} has that id too")
         if "result" in fields:  # A restarted subagent is repeating a call that has finished.
@@ -204,7 +214,8 @@ class Hooks:
             return self._output_for_decision(hook_input, self.decision)
         if self._denial_reason is not None and call is not self._calls.resumed:
             return _hook_output("deny", permissionDecisionReason=self._denial_reason)
-        # A call that was let through before an interruption keeps its answer, even if the policy has changed.
+        # A call has a key if it was let through before an interruption. It keeps its answer, even if the policy has
+        # changed, unless the user's own hook has deferred it (`is_for_caller`).
         if "key" in fields and "answer" in fields and not call.is_for_caller:
             return dict(fields["answer"])
         return self._output_for_policy(call, hook_input, do_others_wait=bool(other_waiting))
@@ -221,7 +232,8 @@ class Hooks:
             case Allow() if do_others_wait and tool == "Bash" and not call.is_of_subagent:
                 return _hook_output("defer")
             case Allow():
-                # ``allow`` skips Claude's own permission check, so only a rule that names the tool gives it.
+                # ``allow`` skips Claude's own permission check, so only a rule for the tool's exact name gives it. To
+                # find that out, `names` calls a policy function once more.
                 return _hook_output("allow") if names(self._policy, tool, hook_input["tool_input"]) else {}
             case Deny(reason):
                 return _hook_output("deny", permissionDecisionReason=reason)

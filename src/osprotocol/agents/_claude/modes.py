@@ -48,9 +48,13 @@ class ModeTracker:
     def __init__(self, options: ClaudeAgentOptions) -> None:
         self._user_options = options
         flags = options.extra_args
+        # The user can set the mode in three ways. The two command-line flags take precedence over the option.
         self._configured = _BYPASS if _BYPASS_FLAG in flags else flags.get(_MODE_FLAG) or options.permission_mode
         self._mode: _ModeReport | None = None
+        """The newest report. None until a hook reports a mode, unless `recover` has found a switched mode to
+        restore."""
         self._number = 0
+        """The `_ModeReport.number` of the newest report in the session's records."""
 
     def recover(self, calls: list[TranscriptCall], *, continues_turn: bool) -> None:
         """Load the newest mode from the calls' records, if the turn continues and has switched its mode.
@@ -62,6 +66,7 @@ class ModeTracker:
             return
         last = max(stored, key=lambda mode: mode.number)
         self._number = last.number
+        # The second test covers a turn that is back in its initial plan mode, but has been in another mode since.
         has_switched = last.current != last.initial or last.after_plan not in (None, last.initial)
         if not (continues_turn and has_switched):
             return
@@ -77,6 +82,7 @@ class ModeTracker:
         if current is None or hook_input.get("agent_id"):  # a subagent may have a mode of its own
             return {}
         last = self._mode or _ModeReport(self._configured, current, current)
+        # Remember the newest mode other than plan mode.
         after_plan = last.after_plan if current == _PLAN else current
         self._number += 1
         self._mode = replace(last, current=current, after_plan=after_plan, number=self._number)

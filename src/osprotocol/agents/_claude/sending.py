@@ -3,6 +3,9 @@
 Tokens are sent as they arrive, but only as a *draft*, which can be withdrawn. Claude may drop a response to retry it or
 to fall back to another model, and then never reports the finished block. Withdrawing such a draft keeps the stream
 equal to the conversation.
+
+A *block* is one piece of a message: a text, a tool call or a result. The second argument of `AgentStep.send_part` is
+any object, whose identity groups the parts of one draft, and `AgentStep.withdraw` takes that object.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ class StreamSender:
     `session.py` calls `resend` first, `send_message` for each message, and `end_draft` last.
 
     Attributes:
+        _stream: the user's option: false for no streaming, `EVENTS` for text, calls and results, and otherwise text.
         _draft: the tokens of the unfinished block. The list object also identifies these parts to the step.
     """
 
@@ -47,20 +51,23 @@ class StreamSender:
                     self._send_tool(ToolUseBlock(block["id"], block["name"], block["input"]))
                 elif block["type"] == "tool_result":
                     self._send_tool(ToolResultBlock(block["tool_use_id"], block.get("content")))
+                # Send only text that a model has written. A user's message has no model, so it is skipped too.
                 elif entry["message"].get("model", _SYNTHETIC_MODEL) != _SYNTHETIC_MODEL:
                     self.end_draft(block["text"])
 
     def send_message(self, message: Message) -> None:
         """Send what a message from Claude adds. Text is sent only for the main agent, and not for subagents."""
-        is_main = self._stream and getattr(message, "parent_tool_use_id", None) is None
-        if is_main and isinstance(message, StreamEvent):
+        sends_text = self._stream and getattr(message, "parent_tool_use_id", None) is None
+        if sends_text and isinstance(message, StreamEvent):
             if (delta := message.event.get("delta", {})).get("type") == "text_delta":
                 self._draft.append(delta["text"])
                 self._step.send_part(encode_part(delta["text"]), self._draft)
+            # A new response begins, so any unfinished block of the previous one was dropped.
             elif message.event.get("type") == "message_start":
                 self.end_draft()
+        # Finished blocks arrive in messages of their own, after their tokens.
         for block in getattr(message, "content", ()):
-            if is_main and isinstance(message, AssistantMessage) and message.model != _SYNTHETIC_MODEL:
+            if sends_text and isinstance(message, AssistantMessage) and message.model != _SYNTHETIC_MODEL:
                 self.end_draft(block.text if isinstance(block, TextBlock) else "")
             self._send_tool(block)
 

@@ -8,6 +8,10 @@ continues from what was stored while it ran.
 `_ClaudeProcess` connects the other modules: `transcript.py` stores the conversation, `calls.py` the tool calls, and
 `hooks.py` applies the policy. Claude resumes only one call per process, so any other unfinished calls are *queued* for
 further steps. Each of these objects assigns only its own attributes, and the others call its methods.
+
+A `Part` is not a piece of streamed output. And in the SDK's `max_turns` and `num_turns`, and in `Part.turns`, a turn is
+one response of the model. A call is *checked* once Claude has asked our hook about it, and *waiting* while that hook
+has deferred it and it has no result. An *entry* is one line of the transcript.
 """
 
 from __future__ import annotations
@@ -156,6 +160,7 @@ class Turn:
     async def next_part(self) -> Part:
         """Run one Claude process, and return its part. This is the body of a step."""
         step = agent_step()
+        # The run's prefix is left out of the key, because a fork has another one.
         step_identity = [step.idempotency_key.removeprefix(key_prefix()), self.prompt]
         # The first try of the step writes this record, so any fields in it show that this is a later try.
         record = CallRecord.in_step(step_identity, index=None, tool="session", arguments=None)
@@ -163,6 +168,7 @@ class Turn:
         if not is_repeated:
             follows_failure = self.parts and self.parts[-1].has_failed
             record.update(shares_key=this_run().was_begun_by_old_release(step) and not follows_failure)
+        # The previous step has left this error to be raised here; see `Part.has_failed`.
         if self.failure is not None:
             raise self.failure
         if record.fields["shares_key"]:
@@ -237,6 +243,7 @@ class _ClaudeProcess:
         try:
             part = await self._run()
         except Exception as error:
+            # A call gets its idempotency key when the policy lets it pass.
             has_begun_call = any(call.record.key for call in self._calls.checked)
             if not has_begun_call:
                 raise
@@ -245,7 +252,8 @@ class _ClaudeProcess:
             last_result = self._results[-1] if self._results else fallback
             part = replace(self._make_part(last_result), has_failed=True)
         finally:
-            # Claude's own file is out of date if Claude has worked on a copy, or if we have written a deferral.
+            # Claude's own file is out of date if Claude has worked on a temporary copy, or if we have written a
+            # deferral.
             has_deferred = part is not None and part.result.deferred_tool_use is not None
             if transcript.added and (transcript.needs_copy or has_deferred):
                 self._calls.write_results()
@@ -264,6 +272,8 @@ class _ClaudeProcess:
             transcript.choose_copy(is_repeated=is_repeated, has_file_checkpoints=options.enable_file_checkpointing)
         else:
             self._calls.close_earlier_turn()
+        # Update the session's home (Claude's local file or the user's store) before Claude reads it. That is
+        # unnecessary if the home is the local file and Claude will work on a copy.
         ignores_local_file = transcript.needs_copy and options.session_store is None
         if session and not ignores_local_file:
             await transcript.save(may_replace=self._continues_turn)
@@ -290,16 +300,19 @@ class _ClaudeProcess:
         if self._past_parts:
             last_part = self._past_parts[-1]
             directory = last_part.directory or _directory_of_old_part(last_part, main_entries)
+        # This also chooses the call to resume, and queues the other open calls.
         self._calls.recover(directory)
         call = self._calls.resumed
         if call is None:
             message_types = [entry["type"] for entry in main_entries if entry["type"] in ("user", "assistant")]
+            # A ``user`` entry is a prompt or a tool result, so the model has yet to respond.
             self._is_before_request = message_types[-1:] == ["user"]
             if self._is_before_request:
                 self._hooks.note_prompted()
         elif self._was_deferred_by_last_part(call):
             self._hooks.prepare_resuming(call, self._turn.decision, self._past_parts[-1].hook_answers)
         else:
+            # An interruption has left this call open, and no decision is about it.
             self._hooks.prepare_resuming(call, decision=None, answers_in_part={})
 
     def _was_deferred_by_last_part(self, call: TranscriptCall) -> bool:
@@ -322,6 +335,7 @@ class _ClaudeProcess:
 
     def _used_turns(self) -> int:
         """Return how many of `max_turns` the earlier steps and tries have used."""
+        # A part without a count of its own falls back on Claude's number.
         in_parts = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past_parts)
         return in_parts + self._responses.count
 
@@ -347,6 +361,7 @@ class _ClaudeProcess:
             overrides |= {"enable_file_checkpointing": False, "env": env}
         overrides |= {"resume": self._transcript.session or None, "continue_conversation": False}
         if self._is_before_request:
+            # This makes Claude ask the model without a new prompt.
             overrides["env"] = overrides.get("env", options.env) | {"CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1"}
         if self._continues_turn:
             # These options apply only to the start of the turn, so reset them to None.
@@ -397,7 +412,12 @@ class _ClaudeProcess:
         return remaining
 
     async def _run(self) -> Part:
-        """Run the process, check how it has ended, and return the part that says how the turn continues."""
+        """Run the process, check how it has ended, and return the part that says how the turn continues.
+
+        - A hook has deferred a call: the part names it, and `run_claude` asks people or returns it to its caller.
+        - Other open calls are queued: the part has `has_more`, and another step follows.
+        - Otherwise the turn is over.
+        """
         earlier_results = [part.result for part in self._past_parts]
         await self._run_process(earlier_results)
         result = self._final_result(earlier_results)
@@ -424,9 +444,10 @@ class _ClaudeProcess:
         except ProcessError as error:
             # If a continued turn ends in an error result, report that result with the numbers of the whole turn. The
             # SDK raises a plain `ProcessError` for it after an interruption, and a `ResultError` otherwise.
-            is_explained = self._continues_turn and results and results[-1].is_error
-            if not is_explained:
+            has_error_result = self._continues_turn and results and results[-1].is_error
+            if not has_error_result:
                 raise
+            # If no turns were left, the error is expected, and `_final_result` reports it.
             if not self._is_out_of_turns:
                 result_error = error if isinstance(error, ResultError) else None
                 raise session_error(
@@ -490,6 +511,7 @@ class _ClaudeProcess:
 
         `deferred` is the call as Claude reports it. `call` is None if the user's own hook has deferred it.
         """
+        # If a new session has reported no entries, Claude writes them to a folder that the SDK does not watch.
         has_files = not self._is_new_session or self._transcript.added or self._user_options.enable_file_checkpointing
         if not has_files:
             advice = "its files are not in the folder of this process; set CLAUDE_CONFIG_DIR instead of HOME"
@@ -516,6 +538,7 @@ class _ClaudeProcess:
         """
         deferred, waiting = result.deferred_tool_use, self._hooks.waiting_calls()
         if deferred and any(call.id == deferred.id for call in waiting):
+            # `waiting` is appended for a call that the transcript has never reported.
             return next(call for call in (*self._transcript.calls, *waiting) if call in waiting)
         if not self._calls.queued:
             return None
@@ -525,6 +548,8 @@ class _ClaudeProcess:
 
     def _owes_prompt(self) -> bool:
         """Return whether Claude has stopped while finishing the resumed call's turn, before it reached the prompt."""
+        # The resumed call and the prompt each yield a result message, so a single one means that only the call was
+        # handled.
         return self._must_send_prompt and self._calls.resumed is not None and len(self._results) == 1
 
     async def _read_messages(self) -> None:

@@ -3,7 +3,7 @@
 `run_claude` starts a new process after each approval or crash, but its result and its limits must cover the whole
 session. A *part* is the share of one step, and a *turn* here is one response of the model. In a resumed process,
 Claude's `total_cost_usd`, `model_usage` and `duration_api_ms` continue from their earlier values. All other numbers in
-a `ResultMessage` start at zero.
+a `ResultMessage` start at zero. A *try* is one execution of a step; a crashed try leaves only transcript entries.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ _MODEL_TOKENS = ("inputTokens", "outputTokens", "cacheCreationInputTokens", "cac
 class TurnCounter:
     """Counts the responses of the main agent's model in one step, as the option `max_turns` does.
 
-    `ResultMessage.num_turns` is no substitute, because it counts tool results.
+    `ResultMessage.num_turns` is no substitute, because it counts tool results. `session.py` calls `recover` before the
+    process starts, `note` for each message, and `with_recovered` for each result.
 
     Attributes:
         _message_ids: the message ids of the responses in this process.
@@ -71,7 +72,7 @@ class TurnCounter:
 
 
 def combine_results(parts: list[ResultMessage]) -> ResultMessage:
-    """Return the last result, with the numbers of all parts added up."""
+    """Return the last result, with the numbers of all parts added up. Claude's running totals are kept as they are."""
     if len(parts) == 1:
         return parts[0]
     return replace(
@@ -100,17 +101,19 @@ def spent_in(result: ResultMessage, earlier: list[ResultMessage], *, is_new: boo
         earlier: the results of the earlier parts, oldest first.
         is_new: whether the session began with the first part, instead of resuming an older conversation.
     """
-    usd, tokens = result.total_cost_usd or 0, _all_tokens(result)
+    total_usd, total_tokens = result.total_cost_usd or 0, _all_tokens(result)
     main_agent_tokens = sum((result.usage or {}).get(name) or 0 for name in _TOKENS)
+    # The cost and `_all_tokens` are running totals, so subtract the previous part's. If a total has fallen or is
+    # missing, the main agent's tokens, which count only this part, are the lower bound.
     if earlier:
-        added_usd = usd - (earlier[-1].total_cost_usd or 0)
-        added_tokens = tokens - _all_tokens(earlier[-1])
+        added_usd = total_usd - (earlier[-1].total_cost_usd or 0)
+        added_tokens = total_tokens - _all_tokens(earlier[-1])
         return max(added_usd, 0), max(added_tokens, main_agent_tokens)
-    if is_new or tokens <= main_agent_tokens:
-        return usd, max(tokens, main_agent_tokens)
+    if is_new or total_tokens <= main_agent_tokens:
+        return total_usd, max(total_tokens, main_agent_tokens)
     # The totals include the older conversation, whose cost Claude does not report. Estimate this part's cost from its
     # share of the tokens.
-    return usd * main_agent_tokens / tokens, main_agent_tokens
+    return total_usd * main_agent_tokens / total_tokens, main_agent_tokens
 
 
 def _all_tokens(result: ResultMessage) -> int:
@@ -126,6 +129,7 @@ def out_of_turns(result: ResultMessage) -> ResultMessage:
     once more, and that response is dropped.
     """
     failed: dict[str, Any] = {"subtype": "error_max_turns", "terminal_reason": "max_turns", "is_error": True}
+    # Count only the resumed call's tool result, and leave out what the dropped response has produced.
     return replace(result, num_turns=1, result=None, structured_output=None, permission_denials=[], **failed)
 
 
@@ -142,13 +146,15 @@ def session_error(total: ResultMessage, options: ClaudeAgentOptions, error: Resu
     """
     data = asdict(total) if error is None else dict(error.data)
     data |= {name: getattr(total, name) for name in ("num_turns", "duration_ms", "usage", "permission_denials")}
-    reason = {
+    error_text = {
         "error_max_turns": f"Reached maximum number of turns ({options.max_turns})",
         "error_max_budget_usd": f"Reached maximum budget (${options.max_budget_usd})",
     }.get(total.subtype)
-    if error is not None and reason is None:
+    if error is not None and error_text is None:
         updated_error = ResultError(str(error), data)
         updated_error.exit_code = error.exit_code
         return updated_error
-    reason = reason or "; ".join(total.errors or ()) or total.result
-    return ResultError(f"Claude Code returned an error result: {reason}", data | {"errors": [reason]}, exit_code=1)
+    error_text = error_text or "; ".join(total.errors or ()) or total.result
+    return ResultError(
+        f"Claude Code returned an error result: {error_text}", data | {"errors": [error_text]}, exit_code=1
+    )

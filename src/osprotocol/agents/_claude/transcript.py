@@ -80,6 +80,7 @@ class TranscriptCall:
     @cached_property
     def record(self) -> CallRecord:
         """The call's record in the journal. `_claude/calls.py` lists its fields."""
+        # The response and the index already identify the call, so the tool and the arguments are left empty.
         return CallRecord.in_step(self.response, self.index, tool="", arguments=None)
 
     @property
@@ -163,8 +164,10 @@ def _missing_in(home: list[Any], entries: list[Any]) -> list[Any]:
 class SessionTranscript(SessionStore):
     """The transcript as one Claude process sees it, and the session store of that process.
 
-    The constructor loads what the step's earlier tries have stored. `session.py` then calls `open`, and `save` before
-    and after the process. The SDK calls `append`, `load` and `list_subkeys`.
+    The constructor loads what the step's earlier tries have stored. `session.py` then calls `open` and `choose_copy`,
+    and `save` before and after the process. The SDK calls `load` and `list_subkeys` before it starts Claude, and then
+    `append`. Each batch of entries goes to `files` and `added` at once, and to the journal with the next
+    `store_new_entries`, which `_claude/calls.py` calls before each tool call. The step's result has all of `added`.
 
     Args:
         options: the user's options. Their `session_store`, if any, gets the new entries too.
@@ -201,6 +204,7 @@ class SessionTranscript(SessionStore):
         self.needs_copy = False
         self.is_closed = False
         self._grown = asyncio.Event()
+        # Read the step's numbered records until one is empty.
         while stored := self._next_record().fields:
             self.session = stored["session"]
             self._record_count += 1
@@ -255,9 +259,12 @@ class SessionTranscript(SessionStore):
         home = await self._read_home()
         steps = [*steps_of_turn, self.added]
         turn_entries = [entry for step in steps for entry in step.get(MAIN_FILE, ())]
+        # The conversation before this turn comes from the home, plus any earlier steps that the home lacks. This turn
+        # itself comes only from the journal.
         earlier_entries = _entries_before_turn(_completed(home, steps_before_turn), turn_entries)
         first_message = next((entry for entry in turn_entries if "uuid" in entry), None)
         parent_uuid = None if first_message is None else first_message.get("parentUuid")
+        # The turn's first message continues from an entry that neither the home nor the journal has.
         if parent_uuid is not None and parent_uuid not in _uuids(earlier_entries):
             raise FileNotFoundError(
                 f"The earlier turns of Claude's session {session} are not on this machine. "
@@ -351,10 +358,11 @@ class SessionTranscript(SessionStore):
         """
         home, entries = await self._read_home(), self.files[MAIN_FILE]
         our_uuids = _uuids(entries)
-        before = list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))
-        if _uuids(before):
+        leading_entries = list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))
+        # `leading_entries` are those of the home that precede all of ours.
+        if _uuids(leading_entries):
             # Claude resumed the session by its title or path, so `open` could not read its beginning.
-            entries = before + entries
+            entries = leading_entries + entries
         missing = _missing_in(home, entries)
         if self._user_store is not None:
             if missing:
@@ -381,7 +389,10 @@ class SessionTranscript(SessionStore):
         return list(stored) if stored else await asyncio.to_thread(self._read_local_file)
 
     def _key(self, key: Any = None) -> Any:
-        """Return a key for the user's store: the SDK's `key`, or that of the main file, in the original project."""
+        """Return a key for the user's store: the SDK's `key`, or that of the main file, in the original project.
+
+        A key is a dict with the project, the session's id and, for a subagent's file, a ``subpath``.
+        """
         return {"session_id": self.session, **(key or {}), "project_key": self._project}
 
     def _list_local_sessions(self) -> list[Any]:
@@ -450,6 +461,7 @@ def _update_open_call(call: TranscriptCall, entry: Any, results: list[Any]) -> N
     if entry.get("type") == FOR_CALLER and entry.get("id") == call.id:
         call.is_for_caller = True
     result = next((block for block in results if block["tool_use_id"] == call.id), None)
+    # A later prompt also closes the call, without a result.
     call.is_open = result is None and not is_prompt(entry)
     if result is not None:
         call.outcome = "error" if result.get("is_error") else "result"
