@@ -65,17 +65,17 @@ def new_result(task: Any, id: str, args: Sequence[Any], kwargs: dict[str, Any], 
     )
 
 
-def stored_result(task: Any, snapshot: RunSnapshot, events: Sequence[Event], run_input: Any, value: Any) -> Any:
+def stored_result(task: Any, snapshot: RunSnapshot, events: Sequence[Event], given: Any, value: Any) -> Any:
     """Return the result that describes a stored run.
 
     Args:
         task: the Django task, as it was enqueued.
         snapshot: the run's current state.
         events: the run's events up to that state.
-        run_input: the run's input, with the keys `args` and `kwargs`.
+        given: the run's input, with the keys `args` and `kwargs`.
         value: the task's return value, if the run has completed.
     """
-    result = new_result(task, snapshot.id, run_input.get("args", ()), run_input.get("kwargs", {}), snapshot.created_at)
+    result = new_result(task, snapshot.id, given.get("args", ()), given.get("kwargs", {}), snapshot.created_at)
     for event in events:
         if event.type == "run.claimed":
             mark_started(result, str(event.data["worker"]), event.at)
