@@ -72,11 +72,13 @@ def read_decisions(
 
     def find(reader: Reader) -> list[_RequestRef]:
         bounds = since_at, until_at
+        # The first query finds the closed requests, and the second the open and deleted ones. `rows_for_display`
+        # replaces damaged text instead of raising an error.
         rows = [*reader.rows_for_display("closed_between", bounds), *reader.rows_for_display("voted_between", bounds)]
         refs = (ref for ref in map(_RequestRef._make, rows) if workflows is None or ref.workflow in workflows)
         # A request may close between the two queries, and then be in both results.
-        unique = {(ref.request_id, ref.workflow): ref for ref in refs}
-        return sorted(unique.values(), key=lambda ref: (ref.at, ref.request_id))
+        ref_by_identity = {(ref.request_id, ref.workflow): ref for ref in refs}
+        return sorted(ref_by_identity.values(), key=lambda ref: (ref.at, ref.request_id))
 
     async def each() -> AsyncIterator[Decision]:
         refs = await database.read(find)
@@ -88,6 +90,7 @@ def read_decisions(
 
 
 def _read_decision_batch(refs: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
+    """Return the exported forms of several requests. `read_all` lets their queries share round trips."""
     return reader.read_all(partial(_read_decision, reader), refs)
 
 
@@ -98,13 +101,15 @@ def _read_decision(reader: Reader, ref: _RequestRef) -> Decision:
     at = to_datetime(ref.at)
     # The arguments are: below this number, of this run, by anyone, about this request, and the limit. The newest record
     # comes first.
-    rows = reader.rows_for_display("audit_of_run", (ALL_ROWS, run_id, None, ref.request_id, ALL_ROWS))
-    records = [entry for entry in map(entry_of_row, reversed(rows)) if entry.action in _VOTE_ACTIONS]
-    requests = reader.rows_for_display("request_by_id", (ref.request_id,))
-    run = reader.find(run_id) if requests else None
+    audit_rows = reader.rows_for_display("audit_of_run", (ALL_ROWS, run_id, None, ref.request_id, ALL_ROWS))
+    records = [entry for entry in map(entry_of_row, reversed(audit_rows)) if entry.action in _VOTE_ACTIONS]
+    request_rows = reader.rows_for_display("request_by_id", (ref.request_id,))
+    run = reader.find(run_id) if request_rows else None
+    # The request is deleted. Even if one with its id exists, a `ref` without a workflow is about the deleted one.
     if run is None or ref.workflow is None:
         return _decision_of_deleted(at, ref.request_id, run_id, [record for record in records if record.at <= at])
-    request = wire_request(RequestState._make(requests[0]), run.id, run.workflow)
+    # Convert the stored row to the public model.
+    request = wire_request(RequestState._make(request_rows[0]), run.id, run.workflow)
     # The row has only a preview of a large value. Load the value itself, unless it is too large to include.
     if bytes_to_inline(request):
         request = with_whole_value(reader, request)
@@ -134,6 +139,7 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
     """Return the redacted export of a request that still exists. `records` are its vote records, oldest first."""
     # `request.original` is the payload as it was asked, and is set only if someone has edited it.
     original = request.payload if request.original is None else request.original
+    # `fully` also masks what a field's name or the request's schema marks as secret.
     redacted_original, redacted_payload, redacted_answer = (
         redact(value, fully=True, schema=request._redaction_schema)
         for value in (original, request.payload, request.answer)
@@ -153,6 +159,7 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
         run_id=request.run_id,
         workflow=request.workflow,
         kind=request.kind,
+        # `damaged` describes what is wrong with the stored row.
         question=question if request.damaged is None else f"{question} ({request.damaged})",
         asked_at=request.opened_at,
         started_by=request.started_by,
@@ -169,6 +176,7 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
 
 def _votes_of(request: Request, records: Sequence[AuditEntry]) -> list[DecisionVote]:
     """Return the votes on a request: from its vote records, or from its responses if it has no records."""
+    # The request's own `responses` are only a fallback, for votes that are older than the audit log.
     if records:
         votes = [_vote_of_record(record, request.revision) for record in records]
     else:
@@ -205,6 +213,7 @@ def _vote_without_record(response: Response) -> DecisionVote:
 
 
 def _vote_label(approved: bool | None) -> Any:
+    """Return the word for a vote. `approved` is None for an answer to a request that is not an approval."""
     if approved is None:
         return "answered"
     return "approved" if approved else "rejected"

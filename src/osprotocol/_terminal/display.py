@@ -3,6 +3,9 @@
 There are three displays: `BarDisplay` is a live bar for terminals, `LineDisplay` prints a line for each change, and
 their base class `Display` shows nothing. `cli/interactive/follow.py` and `script_output.py` drive them. A caller enters
 `opened`, calls `show` and `log` as the run changes, and calls `hide` before it prompts the user.
+
+All text from a run goes through `clean`, which escapes control characters so that it cannot harm the terminal.
+`for_terminal` also masks the passwords in URLs, and `say` prints a line on standard error.
 """
 
 from __future__ import annotations
@@ -60,6 +63,7 @@ class LineDisplay(Display):
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
         """Write a line for each change in the status or progress of the run or of a step."""
+        # `run.event` is the number of the snapshot's last event. While it is 0, there is no status to report.
         text_by_key = {"": f"{run.status.value}{progress_text(run.progress)}"} if run.event else {}
         for step in running:
             text_by_key[step.key] = f"[{clean(step.name)}]{progress_text(step.progress) or ' running'}"
@@ -84,6 +88,7 @@ class BarDisplay(Display):
 
     def __init__(self) -> None:
         self._progress = _new_progress()
+        # A task is Rich's name for one bar. `total` is None while it is unknown, and ``count`` is our own column.
         self._task = self._progress.add_task("", total=None, count="")
         self._status_line = StatusLine()
         self._lock = threading.Lock()
@@ -99,6 +104,7 @@ class BarDisplay(Display):
         """Animate the bar during the block. A thread does that, so it continues while a step blocks the loop."""
         closed = threading.Event()
         thread = threading.Thread(target=self._animate, args=(closed,), name="osprotocol-bar", daemon=True)
+        # The thread must keep running when a debugger stops the others, so that it can erase the bar.
         debugger.keep_running(thread)
         thread.start()
         with self._status_line.opened():
@@ -139,7 +145,8 @@ class BarDisplay(Display):
         with self._lock:
             is_reappearing = not self._is_shown
             self._is_shown = True
-            # The bar is hidden during our own prompts. When it reappears, the user's Enter has ended the prompt's line.
+            # `reclaim` lets the line be drawn again after workflow code has used the terminal, as `input` does. If the
+            # bar was hidden for one of our own prompts, the user's Enter has ended the prompt's line.
             self._status_line.reclaim(is_line_ended=is_reappearing and self._was_hidden)
             if is_reappearing:
                 self._draw()
@@ -217,6 +224,7 @@ def count_text(progress: ExecutionProgress) -> str:
 
 def custom_title(run: RunSnapshot) -> str:
     """Return the run's title; empty if it only repeats the workflow's name."""
+    # A run without a title of its own has its workflow's name in words.
     return "" if run.title == in_words(run.workflow) else run.title
 
 

@@ -33,9 +33,11 @@ def had_already_ended(run: RunSnapshot, started_at: datetime) -> bool:
 def _answers_to(request: Request) -> tuple[str, str | None]:
     """Return the arguments of `osp` for the usual answer to a request, and a text about other answers or None."""
     if request.kind == "approval":
+        # The voter must be named if only certain people may answer, or if several must.
         by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
         return f"approve {request.id}{by}", f"or: reject {request.id}{by}"
-    # An interrupt is an input that also accepts approve and reject. An untyped one accepts any other value too.
+    # An interrupt is an input that an agent's graph asks for. Approve and reject answer it with True and False, and an
+    # untyped one accepts any other value too.
     if is_interrupt(request):
         by = " --by NAME" if request.approvers else ""
         other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
@@ -85,7 +87,8 @@ class Hints:
 
         Return None if the message is a call to the run, which programs make and people do not.
         """
-        # For a message, `wait.prompt` is the message's name.
+        # For a message, `wait.prompt` is the message's name, and the name of a call ends in `calls.SUFFIX`.
+        # `wait.run_id` is the child run that waits, or None for the run itself.
         if (wait.prompt or "").endswith(calls.SUFFIX):
             return None
         send = self.command(f"send {wait.prompt} VALUE --key {system.quote(wait.key or '')}")
@@ -103,16 +106,17 @@ class Hints:
 
         Args:
             run: the unfinished run.
-            repeat: "command" or "script" if repeating that finds this run again; otherwise None.
+            repeat: the word "command" or "script", if running that again would continue this run, as it does with an
+                idempotency key; otherwise None.
         """
         if self.is_remote:
             return f"continues on the server; see it with: {self.command(f'show {run.id}')}"
-        paused = [wait.run_id or run.id for wait in run.waiting_on if wait.kind == "paused"]
-        arguments = [f"resume {run_id}" for run_id in paused] + [f"worker {system.quote(self.target)}"]
-        in_worker = f"continues with: {'  and then: '.join(map(self.command, arguments))}"
-        if repeat is None or paused:
-            return in_worker
-        return f"continues when you repeat this {repeat}\n  in a worker instead, it {in_worker}"
+        paused_run_ids = [wait.run_id or run.id for wait in run.waiting_on if wait.kind == "paused"]
+        arguments = [f"resume {run_id}" for run_id in paused_run_ids] + [f"worker {system.quote(self.target)}"]
+        worker_hint = f"continues with: {'  and then: '.join(map(self.command, arguments))}"
+        if repeat is None or paused_run_ids:
+            return worker_hint
+        return f"continues when you repeat this {repeat}\n  in a worker instead, it {worker_hint}"
 
     def failure(self, run: RunSnapshot, saga_clause: str = "") -> str:
         """Return the hint for a run that has just failed. `saga_clause` says which sagas a retry repeats, if any."""
@@ -121,6 +125,7 @@ class Hints:
     def _retry(self, run: RunSnapshot, saga_clause: str = "") -> str:
         """Return the command that retries a failed or cancelled run, and a line on what the retry repeats."""
         command = self.command(f"retry {run.id} --run {system.quote(self.target)}")
+        # The texts in `_consequences` warn of the work that an action repeats.
         return f"retry it with: {command}\n  ({saga_clause or _consequences.RETRY})"
 
     def ended_earlier(self, run: RunSnapshot) -> str:

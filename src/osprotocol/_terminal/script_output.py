@@ -5,7 +5,8 @@ A script that waits for a person would otherwise seem to hang. So `ScriptOutput`
 terminal.
 
 The caller creates a `ScriptOutput` and enters `opened` before starting the run, and then awaits the result inside
-`following`.
+`following`. A *wait* is an entry of `RunSnapshot.waiting_on`, such as an open request, an awaited message or a pause.
+`hints.py` words the hints, and `display.py` draws the bar.
 """
 
 from __future__ import annotations
@@ -47,6 +48,7 @@ class ScriptOutput:
 
     def __init__(self, workflow: Workflow[..., Any]) -> None:
         self._workflow = workflow
+        # A run that ended before this instant was not executed by this call.
         self._began_at = real_now()
         # Calls from other threads or from inside a run would compete for the bar's line. `running` is None outside a
         # run's code.
@@ -75,6 +77,7 @@ class ScriptOutput:
         except RunFailedError as error:
             if is_terminal(sys.stderr):
                 # Attach the hint to the exception, because the traceback would scroll a printed hint out of view.
+                # `saga_clause` says which rolled-back sagas a retry would repeat.
                 error.add_note(hints.failure(execution.snapshot, await saga_clause(execution)))
             raise
         except asyncio.CancelledError:  # asyncio's reaction to Ctrl-C
@@ -96,12 +99,14 @@ class ScriptOutput:
             self._display.hide()
 
     async def _track_running_steps(self, execution: Execution[Any]) -> None:
+        """Follow the run's new events, so that the bar can name the steps that are running."""
         with suppress(OSProtocolError):  # whoever awaits the result gets the same error
             async for event in execution.events(after=execution.snapshot.event):
                 self._running_steps.apply(event)
 
     async def _refresh_on_changes(self, client: Client, execution: Execution[Any], hints: Hints) -> None:
         """Refresh the output after the run changes, at most a few times a second, until cancelled."""
+        # `updates` is a queue that gets an item for each change of the run.
         with execution._listening() as updates:
             while True:
                 await asyncio.sleep(_REFRESH_INTERVAL_S)
@@ -117,7 +122,7 @@ class ScriptOutput:
                 await updates.get()
 
     async def _announce_waits(self, client: Client, run: RunSnapshot, hints: Hints) -> None:
-        """Print each wait for a person that has begun since the last call."""
+        """Print each wait that has begun since the last call, and forget the waits that have ended."""
         # The kind "place" is a wait for a slot of a limit, which ends without anyone's help.
         waits = [wait for wait in run.waiting_on if wait.kind != "place"]
         new_waits = [wait for wait in waits if _wait_identity(wait) not in self._announced]
@@ -126,6 +131,7 @@ class ScriptOutput:
             advice = f"see the requests with: {hints.command('inbox')}  (all waits: show {run.id})"
             texts.append(f"run {run.id} has {omitted_count:,} more waits; {advice}")
         current_identities = set(map(_wait_identity, waits))
+        # The pause of a queue or workflow is not among the waits. Only the text in `run.stuck` reports it.
         if is_pause(run.stuck):
             current_identities.add((run.stuck,))
             if (run.stuck,) not in self._announced:
@@ -172,25 +178,30 @@ def _interruption_message(run: RunSnapshot, hints: Hints) -> str:
 
 def _hints_for(client: Client, workflow: Workflow[..., Any]) -> Hints:
     """Return a `Hints` whose commands reach the script's database and import its workflow."""
+    # `_target` is where the client connects to. It is unrelated to the workflow's target in `_target_of`.
     address = client._target.url if client._target is not None else ""
     suffix = ""
     if address.startswith("sqlite:") and address_in_environment() is not None:
         # The terminal in which the user answers may lack OSP_URL, so name the file. Other URLs are not repeated,
         # because they may need a password.
         suffix = f" --db {system.quote(address.removeprefix('sqlite:'))}"
+    # `notices.command` is ``osp`` with any option that leads to this database, as the engine's alerts quote it.
     return Hints(engine_of(client).notices.command, _target_of(workflow), is_server(address), suffix)
 
 
 def _target_of(workflow: Workflow[..., Any]) -> str:
     """Return the target by which `osp` imports a workflow, like ``flow.py:publish``; "TARGET" if it has no file."""
-    name = workflow.function.__module__
-    module = sys.modules.get(name)
+    module_target = workflow.function.__module__
+    module = sys.modules.get(module_target)
     if spec := getattr(module, "__spec__", None):
-        name = spec.name  # with ``python -m``, it is not "__main__"
+        module_target = spec.name  # with ``python -m``, it is not "__main__"
     file = getattr(module, "__file__", None) or ""
-    if "." not in name and file.endswith(".py") and Path(file).stem != "__init__":
-        name = _short_path(file)  # Use the path, because `osp` does not search the script's folder for modules.
-    return "TARGET" if name == "__main__" else f"{name}:{workflow.name}"
+    # This is a top-level module or a script, and not part of a package.
+    if "." not in module_target and file.endswith(".py") and Path(file).stem != "__init__":
+        module_target = _short_path(
+            file
+        )  # Use the path, because `osp` does not search the script's folder for modules.
+    return "TARGET" if module_target == "__main__" else f"{module_target}:{workflow.name}"
 
 
 def _short_path(file: str) -> str:

@@ -46,7 +46,9 @@ class StatusLine:
         self._pid = os.getpid()
         self._lock = threading.RLock()
         self._text = ""
+        """The text to show; empty for none. It is kept while the line is erased, to be drawn again."""
         self._is_drawn = False
+        """Whether the text is on the screen at the moment."""
         self._has_partial_line = False
         """Whether the program's last write did not end with a newline. Drawing would then erase that text."""
         self._borrowers: set[object] = set()
@@ -102,18 +104,20 @@ class StatusLine:
             return write(text)
         with self._lock:
             self._erase()
-            count = write(text)
+            written_count = write(text)
             self._has_partial_line = not text.endswith("\n")
             if self._text and not self._has_partial_line:
+                # The program's text must reach the terminal before the line, which may use another stream.
                 stream.flush()
                 self._draw()
-        return count
+        return written_count
 
     def _intercept_fileno(self, fileno: Callable[[], int]) -> int:
         """Wrap ``stream.fileno``: hide the line, and record the calling code as a borrower of the terminal."""
         if os.getpid() == self._pid and not debugger.is_called_from_prompt():
             with self._lock:
                 self._erase()
+                # `running` is a context variable that identifies the step or workflow code that is executing.
                 self._borrowers.add(running.get())
         return fileno()
 
@@ -138,12 +142,14 @@ class StatusLine:
             self._send(_ERASE)
 
     def _send(self, text: str) -> None:
+        """Write to the terminal directly, without passing through `_intercept_write`."""
         with suppress(OSError, ValueError):  # the terminal is gone, or the stream is closed
             self._original_write(text)
             self._terminal.flush()
 
 
 def _is_ended_step(borrower: object) -> bool:
+    """Return whether a borrower is a step whose try has ended. That sets `CurrentStep._is_over`."""
     return getattr(borrower, "_is_over", False)
 
 

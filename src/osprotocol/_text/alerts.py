@@ -4,6 +4,9 @@ Each engine has one `Alerts`, as `Engine.notices`; `_engine/worker/alerts.py` de
 can fail thousands of runs, so alerts with the same *group key* form a *series*. The first few of a series are logged
 individually, and the rest are counted and summarized at growing intervals. The series ends after an interval in which
 nothing was counted.
+
+For example, 500 runs fail alike within a second. Three get a line each, the first with its traceback, and two seconds
+later one line says "497 more runs of workflow ... failed". These alerts are unrelated to those of a server's incidents.
 """
 
 from __future__ import annotations
@@ -118,6 +121,7 @@ class Alerts:
         self.on_wait: Callable[[Any, asyncio.Future[None]], None] | None = None
         self._series_by_key: dict[_GroupKey, _Series] = {}
         self._stack_logged_at: dict[_GroupKey, float] = {}
+        """When a traceback was last logged for each group key, in monotonic seconds."""
         self._logged_once: dict[str, None] = {}
         """The keys of the alerts that are logged only once. Like `_awaited`, it is a dict used as an ordered set."""
         self._awaited: dict[str, None] = {}
@@ -136,6 +140,7 @@ class Alerts:
 
     def failed(self, run_id: str, workflow: str, error_type: str, message: str, cause: FailureCause) -> None:
         """Log that a run ended `failed`: at INFO if this process awaits its result, otherwise at ERROR."""
+        # One timer logs all the failures that arrive until it fires.
         if not self._failures:
             asyncio.get_running_loop().call_later(_GRACE_S, self._log_failures)
         self._failures.append(_FailedRun(run_id, workflow, error_type, message, cause))
@@ -148,6 +153,8 @@ class Alerts:
     def _log_failure(self, failure: _FailedRun) -> None:
         run_id, workflow, error_type, message, cause = failure
         level = logging.INFO if run_id in self._awaited else logging.ERROR
+        # The line names the run itself, so drop the run's id from the message. Append the failed item of a fan-out, if
+        # any.
         reason = with_items(_one_line(without_run_suffix(f"{error_type}: {message}", run_id)), cause.items)
         group_key = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
         needs_traceback = (
@@ -205,7 +212,8 @@ class Alerts:
         """Log a failure that will be retried: of a step, or of a whole attempt if `step` is None.
 
         The level is INFO if the code has asked for the retry by raising `RetryLater`. These alerts are never
-        summarized.
+        summarized. `number` counts the try or attempt, `error` is the stored form of the exception, and `next_at` is
+        the time of the next try, already formatted.
         """
         if not self.is_silent:
             subject = f"attempt {number}" if step is None else f"try {number} of step {step!r}"
@@ -238,7 +246,10 @@ class Alerts:
         )
 
     def weak_request(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
-        """Log, once per workflow and kind, that a request has an ineffective safeguard or too few approvers."""
+        """Log that a request has an ineffective safeguard or too few approvers.
+
+        `problem` describes the weakness, and `kind` classifies it. Each kind is logged once per workflow.
+        """
         if self.is_silent or f"{workflow} {kind}" in self._logged_once:
             return
         self._logged_once[f"{workflow} {kind}"] = None

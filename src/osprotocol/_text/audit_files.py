@@ -1,7 +1,9 @@
 """Writes the audit export: NDJSON for programs, or CSV for spreadsheets.
 
 Each `Decision` is a request with its votes. Its texts come from users, and a spreadsheet executes a cell that begins
-with a character such as "=" as a formula (CSV injection). Most of this module prevents that.
+with a character such as "=" as a formula (CSV injection). Most of this module prevents that. In
+a text, ``=1+1`` becomes ``'=1+1``. In a JSON string, where an apostrophe would change the value, the sign becomes a
+JSON escape.
 """
 
 from __future__ import annotations
@@ -33,6 +35,7 @@ _TRUNCATION_NOTE: Final = " … [cut; the NDJSON export has all of it]"
 _FORMULA_SIGNS: Final = "=+\\-@\uff1d\uff0b\uff0d\uff20\ufe66\ufe62\ufe63\ufe6b\u2212"
 """The characters that begin a formula, including their full-width and small forms."""
 _JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*+"')
+"""Matches one string in JSON text, with its quotes."""
 
 
 def parse_period_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = False) -> datetime:
@@ -91,6 +94,7 @@ class _CsvWriter:
         """Matches the other delimiter (group 1) and a formula character after it (group 2), in a JSON string."""
 
     def line(self, cells: Iterable[str]) -> str:
+        """Return the cells as one line of CSV, each in quotes."""
         text = io.StringIO()
         csv.writer(text, delimiter=self._delimiter, quoting=csv.QUOTE_ALL).writerow(cells)
         return text.getvalue()
@@ -127,7 +131,10 @@ class _CsvWriter:
             return value.astimezone(self._zone).isoformat(" ", "seconds")
         if value is None or isinstance(value, bool):
             return {None: "", True: "yes", False: "no"}[value]
+        # Show invisible characters as marks such as ``[U+202E]``. Line feeds and tabs are kept.
         text = mark_invisible(str(value).replace("\r\n", "\n"))
+        # Put an apostrophe after each match. A leading tab or line feed can also begin a formula, so it gets one in
+        # front.
         escaped = self._formula_in_text.sub(r"\g<0>'", text)
         return _truncate(f"'{escaped}" if escaped.startswith(("\t", "\n")) else escaped)
 
@@ -146,10 +153,12 @@ class _CsvWriter:
 
 def _json(value: Any) -> str:
     """Return a value as JSON in which only the invisible characters are escaped."""
+    # ``[1:-1]`` takes the character's escape without the quotes around it.
     return replace_invisible(json.dumps(value, ensure_ascii=False), lambda character: json.dumps(character)[1:-1])
 
 
 def _truncate(text: str) -> str:
+    """Return a text that fits into a cell of Excel, with a note if it had to be cut."""
     encoded = text.encode("utf-16-le")
     max_bytes = 2 * _MAX_CELL_UNITS  # a code unit has two bytes
     if len(encoded) <= max_bytes:

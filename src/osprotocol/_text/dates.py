@@ -2,6 +2,8 @@
 
 Input that has two meanings, such as ``3/4/2030``, raises `AmbiguousError` instead of being guessed. The only hint about
 a person's locale is their decimal mark (see `numbers.py`). The messages of the errors are shown to that person.
+
+All input first goes through `plain_digits`, which makes digits ASCII, collapses whitespace and drops invisible marks.
 """
 
 from __future__ import annotations
@@ -47,6 +49,7 @@ _CLOCK: Final = (
     r")"
     r"(?: ?(?P<am_or_pm>[ap])\.?m\.?)?"
 )
+"""A time of day without a zone. A bare hour needs ``h``, ``am`` or ``pm`` after it."""
 _TIME: Final = re.compile(rf"{_CLOCK} ?(?P<zone>{_ZONE})?")
 _DATE_AND_TIME: Final = re.compile(
     r"(?P<day>.{6,20}?[\d.])(?:t|,? (?:at )?)"
@@ -70,9 +73,11 @@ def iso_duration(text: str) -> str | None:
 
     Return None if the text is not a duration, or is already in ISO 8601.
     """
+    # `is_bare_allowed` accepts a number without a unit, as seconds.
     seconds = read_duration(plain_digits(text), is_bare_allowed=True)
     if seconds is None or seconds >= timedelta.max.total_seconds() or re.fullmatch("P[0-9.A-Z]+", text):
         return None
+    # Pydantic writes a timedelta in ISO 8601, such as ``PT1H30M``.
     return str(to_jsonable_python(timedelta(seconds=seconds)))
 
 
@@ -108,6 +113,7 @@ def _possible_dates(text: str, decimal_mark: DecimalMark) -> list[tuple[int, int
             return [day_first]
         return [day_first, month_first]
     if match := _DAY_THEN_MONTH_NAME.fullmatch(text) or _MONTH_NAME_THEN_DAY.fullmatch(text):
+        # Three or more letters of the English name suffice.
         months = [number for number, name in enumerate(_MONTHS, start=1) if name.startswith(match["month"])]
         return [(int(match["year"]), month, int(match["day"])) for month in months]
     return []
@@ -120,6 +126,7 @@ def parse_time(text: str) -> str:
         ValueError: it is not a time.
     """
     match = _TIME.fullmatch(plain_digits(text).lower())
+    # An hour, minute or offset out of range ends in the general error below.
     with suppress(ValueError):
         if match is not None:
             hour, minute, second = (int(part or 0) for part in match.group("hour", "minute", "second"))
@@ -152,11 +159,11 @@ def parse_datetime(text: str, decimal_mark: DecimalMark, zone: str = "") -> str:
     match = _DATE_AND_TIME.fullmatch(plain_digits(text))
     if match is None:
         raise ValueError("must be a date and time, for example 2030-12-31 18:00")
-    local = f"{parse_date(match['day'], decimal_mark)}T{parse_time(match['clock'])}"
+    local_text = f"{parse_date(match['day'], decimal_mark)}T{parse_time(match['clock'])}"
     zone = match["zone"] or plain_digits(zone)
     if "/" in zone:  # a name such as Europe/Berlin
-        return local + _offset_in(zone, datetime.fromisoformat(local))
-    return local + _offset(zone)
+        return local_text + _offset_in(zone, datetime.fromisoformat(local_text))
+    return local_text + _offset(zone)
 
 
 def _offset(zone: str) -> str:

@@ -21,7 +21,10 @@ _ITEMS_FIELD: Final = "items"
 
 
 def leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """Yield the dotted path and text of each string, number and boolean. List items have the path of their list."""
+    """Yield the dotted path and text of each string, number and boolean in a JSON value.
+
+    List items have the path of their list: ``{"a": {"b": [1, 2]}}`` yields ``("a.b", "1")`` and ``("a.b", "2")``.
+    """
     if isinstance(value, dict):
         for name, child in value.items():
             yield from leaves(child, f"{path}.{name}" if path else name)
@@ -34,6 +37,7 @@ def leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
 
 def truncate_line(text: str, max_characters: int) -> str:
     """Return a text on one line, truncated with an ellipsis if it is longer than `max_characters`."""
+    # Replace NUL characters, which a database may reject, by their visible symbol.
     line = " ".join(text.replace("\x00", "␀").split())
     return line if len(line) <= max_characters else f"{line[: max_characters - 1]}…"
 
@@ -41,25 +45,28 @@ def truncate_line(text: str, max_characters: int) -> str:
 def arguments_text(arguments: Mapping[str, Any]) -> str:
     """Return the arguments of a call in one short line, such as ``path=part27.csv, size=3``."""
     # Each value takes at least one character, so no more than this many can fit.
-    pairs = list(islice(leaves(dict(arguments)), MAX_EXCERPT_CHARACTERS))
-    max_value_characters = MAX_VALUE_CHARACTERS if len(pairs) > 1 else 2 * MAX_VALUE_CHARACTERS
-    parts: list[str] = []
+    paths_and_texts = list(islice(leaves(dict(arguments)), MAX_EXCERPT_CHARACTERS))
+    max_value_characters = MAX_VALUE_CHARACTERS if len(paths_and_texts) > 1 else 2 * MAX_VALUE_CHARACTERS
+    argument_texts: list[str] = []
     previous_path = None
-    for path, value in pairs:
+    for path, value in paths_and_texts:
         name = path.rpartition(".")[2]
         # The items of a list share one name. The arguments of a built-in function have numbers instead of names.
         needs_name = path != previous_path and not name.isdigit()
         label = f"{truncate_line(name, MAX_VALUE_CHARACTERS)}=" if needs_name else ""
-        parts.append(label + _shorten_value(value, max_value_characters))
+        argument_texts.append(label + _shorten_value(value, max_value_characters))
         previous_path = path
-        if len(", ".join(parts)) > MAX_EXCERPT_CHARACTERS and len(parts) > 1:
-            parts[-1] = "…"  # drop it whole, because truncating it again would lose a file name
+        if len(", ".join(argument_texts)) > MAX_EXCERPT_CHARACTERS and len(argument_texts) > 1:
+            argument_texts[-1] = "…"  # drop it whole, because truncating it again would lose a file name
             break
-    return escape_invisible(", ".join(parts))
+    return escape_invisible(", ".join(argument_texts))
 
 
 def _shorten_value(text: str, max_characters: int) -> str:
-    """Shorten a value. A single line loses its middle, because paths and URLs differ at their ends."""
+    """Shorten a value. A single line loses its middle, because paths and URLs differ at their ends.
+
+    A text with several lines, or one that already ends in an ellipsis, loses its end instead.
+    """
     is_already_truncated = text.endswith("…")
     if len(text) <= max_characters or is_already_truncated or "\n" in text:
         return truncate_line(text, max_characters)

@@ -1,8 +1,10 @@
 """Describes a JSON value for people: readable field names, amounts of money, and a few key facts. Pure.
 
 A *fact* is a field's name and a short text, such as ``("Amount", "1,249.00 EUR")``. Lists of requests show the first
-facts of each payload. Money is guessed from field names; a wrong guess changes only how a value is shown. `mark` is the
-reader's decimal mark (see `numbers.py`).
+facts of each payload. Money is guessed from field names; a wrong guess changes only how a value is shown.
+
+`mark` is the reader's decimal mark: a point, a comma, or None if it is unknown. Numbers are always in English notation.
+Unless the mark is a point, `for_reader` rewrites those that could be misread, such as ``1.250`` to ``1.25``.
 """
 
 from __future__ import annotations
@@ -45,6 +47,7 @@ _DECIMAL_WORDS: Final = (
 _NUMBER: Final = re.compile(r"(-?)(0|[1-9][0-9]{0,29})(?:\.([0-9]+))?")
 """A number without an exponent. The groups are the sign, the whole part and the decimals."""
 _ANY_NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?")
+"""A number that can be added to a total. It may have leading zeros and an exponent."""
 _THOUSANDS: Final = re.compile(r"(?<=[0-9])(?=(?:[0-9]{3})+\Z)")
 """Matches where a whole number gets its thousands separators."""
 
@@ -54,6 +57,7 @@ def humanized(name: str) -> str:
     words = name.replace("_", " ").strip()
     if name.isidentifier() and _CAMEL.search(name):
         parts = _CAMEL.sub(" ", words).split()
+        # Keep acronyms, as in ``Customer ID``.
         words = " ".join(part.lower() if part.istitle() else part for part in parts)
     return words[:1].upper() + words[1:] if words else name
 
@@ -64,7 +68,11 @@ def is_amount(name: str) -> bool:
 
 
 def number_text(name: str, value: Any, mark: DecimalMark) -> str:
-    """Format a number, or a string whose name marks it as a Decimal, for this decimal mark; otherwise return ""."""
+    """Return a number as text for the reader, or "" if the value is not a number.
+
+    JSON has a Decimal as a string, so a string of digits counts too if the field's `name` ends in one of
+    `_DECIMAL_WORDS`.
+    """
     if isinstance(value, str):
         is_decimal = _NUMBER.fullmatch(value) and humanized(name).lower().rpartition(" ")[2] in _DECIMAL_WORDS
         return for_reader(mark, value) if is_decimal else ""
@@ -118,9 +126,10 @@ def totals_of(values: Sequence[Any], mark: DecimalMark) -> list[tuple[str, int]]
         text = amount if isinstance(amount, str) else encode(amount)
         if _ANY_NUMBER.fullmatch(text):
             amounts_by_currency.setdefault(currency, []).append(Decimal(text))
+    # By default, Decimal would round the sum to 28 digits.
     with localcontext(prec=MAX_PREC):
         total_by_currency = {
-            currency: for_reader(mark, f"{sum(parts):,f}") for currency, parts in amounts_by_currency.items()
+            currency: for_reader(mark, f"{sum(amounts):,f}") for currency, amounts in amounts_by_currency.items()
         }
     return [
         (f"{total} {currency}".rstrip(), len(amounts_by_currency[currency]))
@@ -149,6 +158,7 @@ def _occurs_in(text: str, nearby_text: str) -> bool:
 
 def _leaves(value: Any, mark: DecimalMark, name: str = "") -> Iterator[tuple[str, str]]:
     """Yield each part that fits in a line, with its name; the text is "" if there is nothing to show."""
+    # An attached file or a link is shown as one line, and not field by field.
     if (line := describe_document(value)) is not None:
         yield name, _fact_text(line, "", mark)
     elif isinstance(value, Mapping):

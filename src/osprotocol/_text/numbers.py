@@ -3,6 +3,14 @@
 The *decimal mark* is a point or a comma, depending on the locale, and the other character groups thousands. Only one
 form is ambiguous: up to three digits, a point or a comma, and exactly three digits, as in ``1.250``. Such input is
 accepted only if the person's mark settles it, and such output is rewritten by `unambiguous`.
+
+| Typed     | Mark is a point | Mark is a comma | Mark is unknown |
+|-----------|-----------------|-----------------|-----------------|
+| `1.250`   | 1.25            | ambiguous       | ambiguous       |
+| `1,250`   | ambiguous       | 1.25            | ambiguous       |
+| `1.250,5` | 1250.5          | 1250.5          | 1250.5          |
+
+Where only an integer is accepted, the ambiguous form means thousands if it has the person's grouping character.
 """
 
 from __future__ import annotations
@@ -18,9 +26,10 @@ _COMMA_LANGUAGES: Final = re.compile(
     "af|az|be|bg|bs|ca|cs|da|de|el|es|et|eu|fi|fo|fr|gl|hr|hu|hy|id|is|it|ka|kk|lb|lt|lv|mk|nb|nl|nn|no|pl|pt|ro|ru|sk"
     "|sl|sq|sr|sv|tr|uk|uz|vi"
 )
+"""The codes of the languages that write a decimal comma. `_POINT_LANGUAGES` has those that write a point."""
 _POINT_LANGUAGES: Final = re.compile("bn|cy|en|fil|ga|gu|he|hi|ja|kn|ko|ml|mr|ms|mt|pa|sw|ta|te|th|ur|zh")
 _POINT_REGIONS: Final = re.compile("au|bd|ca|cn|gb|hk|ie|il|in|jp|ke|kr|mt|my|ng|nz|ph|pk|sg|th|tw|us")
-"""In other regions, as with ``en-DE`` or ``en-ZA``, the language does not determine the mark."""
+"""The regions in which a point language is written with a point. Elsewhere, as in ``en-ZA``, the mark is uncertain."""
 _MIXED_REGIONS: Final = re.compile("419|ch|cu|do|gt|hn|li|mx|ni|pa|pe|pr|sv|us")
 """Regions that write a decimal-comma language with a point, or with both."""
 _SIGNS: Final = str.maketrans(
@@ -34,6 +43,7 @@ _SIGNS: Final = str.maketrans(
 )
 """Maps Unicode variants of signs and marks to ASCII, and apostrophes that group digits to spaces."""
 _ARABIC_MARK: Final = "\u066b"
+"""The Arabic decimal separator, which is never used for grouping."""
 _PARTS: Final = re.compile(r"(?:(?P<sign>[+-]) ?)?(?P<body>[0-9., \u066b]+)(?P<exponent>[eE][+-]?[0-9]{1,3})?")
 """Splits a number into `_NumberParts`."""
 _AMBIGUOUS: Final = re.compile(r"(?P<before>[+-]?[1-9][0-9]{0,2})(?P<separator>[.,])(?P<after>[0-9]{3})")
@@ -137,6 +147,7 @@ def _parse_decimal(typed: _NumberParts, mark: DecimalMark) -> str | None:
     """
     if typed.ambiguous_mark not in (None, mark):
         before, after = (typed.sign + typed.body).split(typed.ambiguous_mark)
+        # Suggest a spelling of the decimal reading that is not ambiguous, with the person's own mark.
         as_decimal = before if after == "000" else unambiguous(f"{before}.{after}").replace(".", mark or ".")
         raise AmbiguousError(f"{typed.sign}{typed.body} can be read in two ways; type {before}{after} or {as_decimal}")
     digits = _digits_in(typed.body)
@@ -149,10 +160,11 @@ def _parse_decimal(typed: _NumberParts, mark: DecimalMark) -> str | None:
 
 def _digits_in(body: str) -> tuple[str, str] | None:
     """Return the digits before and after the decimal mark; None if there are none, or they are wrongly grouped."""
-    mark = _decimal_mark_in(body)
-    integer, _, decimals = body.rpartition(mark) if mark else (body, "", "")
+    typed_mark = _decimal_mark_in(body)
+    integer, _, decimals = body.rpartition(typed_mark) if typed_mark else (body, "", "")
     if not (integer or decimals):
         return None
+    # All groups must be separated by the same character.
     separators = set(re.findall("[^0-9]", integer))
     is_grouped_well = _GROUPED.fullmatch(re.sub("[., ]", "_", integer)) and _DECIMALS.fullmatch(decimals)
     if len(separators) > 1 or not is_grouped_well:

@@ -5,6 +5,9 @@ functions are also called by name from the console's templates (see `server/cons
 
 A *wait* is an entry of `RunSnapshot.waiting_on`; its kind ``place`` means a slot under a limit. A run is *stuck* if
 `RunSnapshot.stuck` says why it cannot continue, in the form "cause; remedy".
+
+A run's *attempt* is one execution of the whole workflow, and a *try* one of a step. A request's *responses* are the
+votes or answers so far. `name_key` and `identity` normalize people's names for comparison.
 """
 
 from __future__ import annotations
@@ -55,6 +58,7 @@ def status_words(run: RunSnapshot) -> str:
         return "retrying" if run.retrying else run.status.value
     if own_pause(run) is not None:
         return "paused"
+    # `who` names the people who may answer. It is empty if anyone may.
     names = sorted({name for wait in run.waiting_on if wait.kind in ("approval", "input") for name in wait.who})
     if not names:
         return run.status.value
@@ -100,6 +104,7 @@ def describe_wait(wait: Waiting) -> str:
         case "place" if wait.limit is not None:
             return wait.prompt or wait.limit
         case "place":
+            # `run_id` is the run that holds the slot, and `prompt` describes the wait, as in "2 ahead".
             return f"a place; run {wait.run_id} has it, {wait.prompt}" if wait.run_id else f"a place, {wait.prompt}"
         case "paused":
             return "a person to resume it" + (f" ({wait.prompt})" if wait.prompt else "")
@@ -181,18 +186,19 @@ def starters_text(names: tuple[str, ...], before: str = "") -> str:
 
 
 def excluded_from(request: Request) -> list[str]:
-    """Return the people who may not answer."""
+    """Return the people who may not answer: those in `not_by` and, under `four_eyes`, those who started the run."""
     return [*request.not_by, *(request.started_by if request.four_eyes else ())]
 
 
 def current_approvers(request: Request) -> list[str]:
-    """Return the approvers, with each person who has reassigned the request replaced by their delegate."""
+    """Return the approvers, with each person from whom the request was reassigned replaced by the new one."""
     delegate_by_approver = {delegation.by: delegation.to for delegation in request.delegations if delegation.reassigned}
     return [delegate_by_approver.get(name, name) for name in request.approvers]
 
 
 def outstanding_approvers(request: Request) -> list[str]:
     """Return the named approvers who can still answer, and the groups whose members can."""
+    # A vote on another's behalf uses up both people.
     voters = [name for response in request.responses for name in (response.by, response.on_behalf_of) if name]
     unavailable = set(map(name_key, (*voters, *excluded_from(request))))
     return [name for name in current_approvers(request) if name_key(name) not in unavailable]
@@ -251,8 +257,12 @@ def message_without_problem(request: Request | RequestState) -> str | None:
 
 
 def note_of(request: Request | RequestState) -> str:
-    """Return the message of a request for display, prefixed with its kind; "" if no message still applies."""
+    """Return the message of a request for display, prefixed with its kind; "" if no message still applies.
+
+    The reason for asking again is shown only while the request is open.
+    """
     message = request.message if request.status == "open" else message_without_problem(request)
+    # Each time that a request is asked again, its revision rises.
     is_reopened = request.status == "open" and request.revision > 1
     return parse_notice(message).shown(is_reopened=is_reopened) if message else ""
 
@@ -292,6 +302,7 @@ def receipt(request: Request, me: str = "") -> str:
     ]
     if deciding_vote in my_votes:
         names.insert(0, "You")
+    # The remaining statuses are verbs: approved, rejected and answered.
     return f"{listed(names, limit=8)} {request.status} this" if names else f"This was {request.status}"
 
 

@@ -2,7 +2,7 @@
 
 A template such as ``Refund {order.amount} EUR`` has *fields* that name parts of the arguments in their JSON form.
 `Title` checks the fields against the parameters' types when it is created, so that a typo fails early. Rendering runs
-no user code, cannot fail, and masks secrets.
+no user code, cannot fail, and masks secrets: a field that the arguments lack stays in the title as it was written.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ class Title:
         }
 
     def of(self, arguments: Mapping[str, Any]) -> str:
-        """Render the title for arguments in JSON form, with tokens redacted and at most TITLE_CHARACTERS long."""
+        """Render the title for arguments in JSON form, as one redacted line of at most `limits.TITLE_CHARACTERS`."""
         text = "".join(
             literal if field is None else literal + _value_text(field, arguments) for literal, field in self._pieces
         )
@@ -112,34 +112,39 @@ def _parse(option: str, text: Any) -> list[tuple[str, str | None]]:
 def _resolve_field(option: str, text: str, parameters: Sequence[Parameter], types: Mapping[str, Any]) -> _Field:
     """Check a field against the parameters' types, and return it. A field whose type is unknown is accepted.
 
+    The check uses the JSON Schema of the argument's type, first with the fields' names and then with their aliases. The
+    first schema that has the path decides.
+
     Raises:
         InvalidOptionError: the field names nothing, or names an object or a list.
     """
     path = tuple(key or name for key, name in _PARTS.findall(text))
-    argument_name, *rest = path
+    argument_name, *inner_path = path
     parameter_names = [
         parameter.name
         for parameter in parameters
         if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
     ]
     if argument_name not in parameter_names:
+        # ``**kwargs`` may supply any name.
         if any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters):
             return _Field(text, path)
         hint = f"the arguments are {', '.join(parameter_names)}" if parameter_names else "there are no arguments"
         raise InvalidOptionError(option, f"{{{text}}} names no argument; {hint}")
     schemas = _schemas_of(types.get(argument_name, Any))
     # Follow the path through each schema. `branches` are the schemas that may apply so far: several for a union.
-    for root in schemas:
-        branches = branches_at(root)
+    for schema in schemas:
+        branches = branches_at(schema)
         is_secret = is_declared_secret(branches)
-        for part in rest:
+        for part in inner_path:
             # Digits may be the index of a list or the key of a dict.
-            item_branches = child_branches(branches, int(part), root) if _INDEX.fullmatch(part) else []
-            branches = item_branches + child_branches(branches, part, root)
+            item_branches = child_branches(branches, int(part), schema) if _INDEX.fullmatch(part) else []
+            branches = item_branches + child_branches(branches, part, schema)
             is_secret = is_secret or is_declared_secret(branches)
         json_types = {json_type for branch in branches for json_type in types_of(branch)} - {"null"}
         if json_types and json_types <= {"object", "array"}:
             raise InvalidOptionError(option, f"{{{text}}} is an object or a list; name a part of it")
+        # No branches are left if this schema lacks the path.
         if branches:
             return _Field(text, path, is_secret)
     if schemas:
@@ -176,6 +181,7 @@ def _value_text(field: _Field, arguments: Mapping[str, Any]) -> str:
             value = value[int(part)]
         else:
             value = _MISSING
+        # Mask a value that is declared as secret, or that lies under a name such as ``password``.
         if value is not _MISSING and (field.is_secret or is_secret_field(part, value)):
             return MASK
     if isinstance(value, str):

@@ -7,6 +7,8 @@ A new run does not have a span yet, so it stores its *cause*: ``under:CONTEXT`` 
 ``after:CONTEXT`` to begin a new trace with a link to it. The first process with a tracer that changes the run creates
 the run's start span, and replaces the cause with that span's context. In this way, processes without a tracer still
 pass a trace on.
+
+So a run's *stored* value is one of three: None if it is not traced yet, a cause, or the context of its start span.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ UNDER, AFTER = "under:", "after:"
 _TRACEPARENT = re.compile(r"(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
 """Matches the beginning of a valid ``traceparent``. The standard forbids the version ff, and ids that are all zeros."""
 _TRACESTATE = re.compile(r"[ -~]{1,512}")
+"""Matches a ``tracestate`` that is kept: up to 512 printable ASCII characters."""
 
 caller_context_override: ContextVar[str | None] = ContextVar("osprotocol_trace", default=None)
 """The context of a caller in another thread or process, which overrides the current span.
@@ -32,9 +35,13 @@ def has_start_span(stored: str | None) -> bool:
 
 
 def cause_under(context: str | None) -> str | None:
-    """Return the cause for a run that joins the trace of a caller or of another run; None without a context.
+    """Return the cause for a run that joins the trace of a caller or of another run.
 
-    If the other run still has only a cause, the new run gets the same cause.
+    `context` is the caller's context, or the other run's stored value:
+
+    - A context becomes ``under:CONTEXT``.
+    - A cause is returned as it is, because the other run has no span yet.
+    - None or an empty string yields None.
     """
     return f"{UNDER}{context}" if context and has_start_span(context) else context or None
 
@@ -45,7 +52,7 @@ def cause_after(stored: str | None) -> str | None:
 
 
 def is_same_trace(context: str, other: str | None) -> bool:
-    """Return whether two contexts have the same trace id."""
+    """Return whether two contexts have the same trace id, which is their second field."""
     return other is not None and context.split("-")[1] == other.split("-")[1]
 
 

@@ -2,7 +2,10 @@
 
 A loop may hit the same error many times a second, and the error's text may contain secrets. So each *cause* is logged
 only once, and redacted. A cause is the combination of what failed, the error's type, and the error's text without the
-words that contain digits.
+words that contain digits. For example, "run a1 is damaged" and "run b2 is damaged" have the same cause.
+
+All of the library's errors are `OSProtocolError`s. Among them, an `EngineError` is a fault of the engine or its
+database, and any other is a *rejection* of what was asked.
 """
 
 from __future__ import annotations
@@ -67,6 +70,7 @@ class ErrorLog:
         text = describe(error)
         if not self._is_new((problem, type(error), _NUMBERED_WORD.sub("", text))):
             return
+        # The library's own errors explain themselves, so they are logged without a stack.
         if isinstance(error, OSProtocolError):
             self._log.error("%s: %s", problem, text, extra={"is_outage": is_outage(error)})
             return
@@ -78,8 +82,10 @@ class ErrorLog:
         """Record an occurrence of a cause, and return whether it is the first within `_QUIET_S`."""
         now = monotonic_s()
         with self._lock:
+            # Forget the causes that have been quiet for too long, which are at the front.
             while self._seen_at and now - next(iter(self._seen_at.values())) > _QUIET_S:
                 self._seen_at.popitem(last=False)
+            # Removing the cause and adding it again moves it to the end.
             is_new = self._seen_at.pop(cause, None) is None
             self._seen_at[cause] = now
         return is_new
@@ -101,7 +107,10 @@ def is_from_signal_handler(error: BaseException) -> bool:
 
 
 def is_outage(error: BaseException) -> bool:
-    """Return whether the database has failed, so that the current item is not at fault and must not be skipped."""
+    """Return whether the database has failed, so that the current item is not at fault and must not be skipped.
+
+    Damaged data is no outage, because it concerns only the item that reads it.
+    """
     return isinstance(error, EngineError) and not isinstance(error, CorruptDatabaseError)
 
 

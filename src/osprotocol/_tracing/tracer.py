@@ -2,7 +2,8 @@
 
 A run outlives a process, so a span's parent is passed as a *context*: the text form that `contexts.py` defines. Times
 are microseconds since 1970. Samplers, processors and exporters are the application's code and must not fail a run, so
-their errors are only logged.
+their errors are only logged. OpenTelemetry has a `Context` of its own, in the module imported here as `contexts`. That
+is an object which holds the current span.
 
 A replay executes workflow code again, including any spans that the code creates. `Tracer.enter` and
 `_UserSpanProcessor` work together to drop those duplicates.
@@ -69,6 +70,7 @@ class Span:
             if error_type is not None:
                 self.span.set_attribute("error.type", error_type)
                 self.span.set_status(trace.StatusCode.ERROR, error_type)
+            # The two instants may come from different clocks, and a span must not end before it starts.
             self.span.end(max(at, self._started_at) * _NS_PER_US)
 
 
@@ -80,6 +82,7 @@ class Tracer:
         self._tracer: trace.Tracer = trace.NoOpTracer()
         with _errors.guard("cannot use the tracer provider"):
             self._tracer = provider.get_tracer(_SCOPE, __version__)
+            # Only the SDK's provider has this method; the API does not define it.
             if hasattr(provider, "add_span_processor"):
                 provider.add_span_processor(_UserSpanProcessor())
         self.is_enabled = not isinstance(self._tracer, trace.NoOpTracer)
@@ -102,22 +105,27 @@ class Tracer:
         """
         cause = cause or ""
         parent = _span_of(cause.removeprefix(UNDER) if cause.startswith(UNDER) else None)
-        earlier = _span_of(cause.removeprefix(AFTER) if cause.startswith(AFTER) else None).get_span_context()
-        links = [trace.Link(earlier)] if earlier.is_valid else []
+        linked_context = _span_of(cause.removeprefix(AFTER) if cause.startswith(AFTER) else None).get_span_context()
+        links = [trace.Link(linked_context)] if linked_context.is_valid else []
         return self._start(name, parent, at, attributes, kind=trace.SpanKind.PRODUCER, links=links)
 
     def start(self, name: str, parent: str, at: int, attributes: Attributes) -> Span | None:
         """Start a child span. Return None if the parent was not sampled, regardless of the local sampler."""
-        span = _span_of(parent)
-        return self._start(name, span, at, attributes) if span.get_span_context().trace_flags.sampled else None
+        parent_span = _span_of(parent)
+        return (
+            self._start(name, parent_span, at, attributes)
+            if parent_span.get_span_context().trace_flags.sampled
+            else None
+        )
 
     def _start(
         self, name: str, parent: trace.Span, at: int, attributes: Attributes, **span_options: Any
     ) -> Span | None:
-        context = trace.set_span_in_context(parent, contexts.Context())
+        # Begin with an empty `Context`, so that the span that happens to be current has no influence.
+        parent_context = trace.set_span_in_context(parent, contexts.Context())
         try:
             span = self._tracer.start_span(
-                name, context, attributes=attributes, start_time=at * _NS_PER_US, **span_options
+                name, parent_context, attributes=attributes, start_time=at * _NS_PER_US, **span_options
             )
         except Exception as error:  # noqa: BLE001 - samplers and processors are the user's code
             _errors.report("cannot start a span", error)
@@ -165,6 +173,7 @@ class _UserSpanProcessor:
 
     def on_start(self, span: Any, parent_context: contexts.Context | None = None) -> None:
         code = _traced_code.get()
+        # Leave alone the spans from outside a run's code, and the library's own.
         if code is None or getattr(span.instrumentation_scope, "name", None) == _SCOPE:
             return
         if code.is_repeating is not None and code.is_repeating():
@@ -188,9 +197,13 @@ _creation_lock = threading.Lock()
 
 
 def global_tracer() -> Tracer | None:
-    """Return the tracer of the global provider; None if that is missing or disabled."""
+    """Return the tracer of the global provider; None if that is missing or disabled.
+
+    The tracer is created once per provider, under a lock, because creating it adds a span processor.
+    """
     global _cached_tracer
     provider = trace.get_tracer_provider()
+    # OpenTelemetry returns this placeholder until the application has set a provider.
     if isinstance(provider, trace.ProxyTracerProvider):
         return None
     if _cached_tracer is None or _cached_tracer.provider is not provider:

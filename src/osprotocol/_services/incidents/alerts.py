@@ -5,6 +5,9 @@ every short peak. An *alert* is that memory, for one incident and one destinatio
 problems). As in Prometheus, an alert is first pending, then firing, and finally resolved. A destination gets one
 notification when the alert fires and one when it is resolved; notifications never repeat.
 
+An `Incident` is what `rules.py` finds in one check. It has *eased* if it is still found, but at a harmless level. A
+notification is an `OperatorProblem`.
+
 `IncidentWatch` in watch.py calls `evaluate` after each check, on every server. Only the server that has claimed a
 destination then sends its `due_notifications`, and calls `mark_notified` if that succeeds.
 """
@@ -110,6 +113,7 @@ def transition(alert: Alert | None, incident: Incident | None, now: int) -> Aler
     is_reset = alert.is_clear_for(_RESET_AFTER_US, now)
     if incident is None:
         return None if is_reset else alert.cleared(now)
+    # The kind "stopped" is about runs that wait for attention.
     if incident.kind == "stopped" and _has_lasted(incident, alert, now):
         # Each stopped run had a notification of its own, so only the resolution remains to be sent.
         return Alert(alert.active_at, notified_summary=incident.summary)
@@ -121,6 +125,7 @@ def evaluate(alerts: Alerts, incidents: Sequence[Incident], now: int) -> Alerts:
     cause_by_key = {incident.key: incident for incident in incidents}
     effect_by_key = {effect.key: effect for incident in incidents for effect in incident.effects}
     evaluated = {}
+    # Visit each current incident and each existing alert once. An incident that is only an effect starts no alert.
     for key in dict.fromkeys([*cause_by_key, *alerts]):
         alert, incident = alerts.get(key), cause_by_key.get(key)
         # Once its cause is found, an incident is listed only as an effect of that cause. That does not resolve it.
@@ -137,6 +142,7 @@ def _has_eased(incident: Incident) -> bool:
     The severity ``info`` does not prove that if the work is paused, since a pause cures nothing, or if a step hangs,
     since its retry may hang again.
     """
+    # A lane has the statistics of one workflow in one queue.
     is_paused = any(lane.pauses for lane in incident.lanes)
     return incident.severity == "info" and incident.kind != "hung" and not is_paused
 
@@ -167,6 +173,7 @@ def _is_due(alert: Alert | None, incident: Incident, now: int) -> bool:
     if alert is None or alert.state is not AlertState.PENDING or incident.severity == "info":
         return False
     # Each failed or stopped run has a notification of its own, unless the run has been deleted.
+    # `deleted` is the number of the incident's runs that are no longer stored.
     is_notified_by_run = incident.kind in ("failed", "stopped") and not incident.deleted
     return not is_notified_by_run and _has_lasted(incident, alert, now)
 
@@ -184,6 +191,7 @@ def mark_notified(alerts: Alerts, notifications: Sequence[OperatorProblem]) -> A
     notification was being sent. So INTERRUPTED becomes RESOLVING, and an alert that is FIRING again is deleted too.
     """
     summary_by_key = {notification.incident: notification.summary for notification in notifications}
+    # An alert that was already notified and is in `notifications` has been resolved, so the loop leaves it out.
     remaining = {}
     for key, alert in alerts.items():
         if key not in summary_by_key:
@@ -194,7 +202,10 @@ def mark_notified(alerts: Alerts, notifications: Sequence[OperatorProblem]) -> A
 
 
 def read_alerts(fetch: Query, address: str) -> Alerts:
-    """Return the stored alerts of the destination with this address."""
+    """Return the stored alerts of a destination. `address` is its `Destination.id`.
+
+    They are one JSON object in the settings table. If that cannot be decoded, there are no alerts.
+    """
     fields_by_key = decode_or(read_setting(fetch, alerts_setting(address)) or "{}", dict, {})
     return {key: Alert._make(fields) for key, fields in fields_by_key.items()}
 

@@ -4,8 +4,14 @@ Each *rule* is a generator that takes a `HealthSnapshot` (see `health_snapshot.p
 must be added to `find_incidents`, its kind to `IncidentKind` in `incident.py`, and both to
 ``docs/reference/incidents.md``, which also says why other things are not incidents.
 
-A *lane* is the runs of one workflow in one queue, and `HealthSnapshot.queues` has a `QueueHealth` for each. A *tick* is
-an instant at which a schedule should start a run. A *tally* counts the recent failures of one kind and subject.
+An incident's kind and `subject` identify it from one check to the next. Its severity is ``critical``, ``warning`` or
+``info``, and ``info`` sends no notification. `path` is a page of the console. `fails_doctor` makes ``osp doctor`` exit
+with 1; scripts rely on that, so a new kind must not set it.
+
+A *lane* is the runs of one workflow in one queue, and `HealthSnapshot.queues` has a `QueueHealth` for each. Its runs
+are `ready` if they wait only for a worker, `limited` if they wait for a slot under a limit, and `unserved` if no
+running worker can execute them. A *tick* is an instant at which a schedule should start a run. A *tally* counts the
+recent failures of one kind and subject.
 """
 
 from __future__ import annotations
@@ -134,6 +140,7 @@ def find_incidents(
         ]
     for incident in (*_webhook_incidents(snapshot), *_notification_incidents(snapshot)):
         incidents.append(incident if is_admin else replace(incident, detail="", remedy="ask an administrator", path=""))
+    # `Severity` lists its values with the most urgent first.
     incidents.sort(key=lambda incident: (get_args(Severity).index(incident.severity), -incident.count, incident.key))
     return _nest_effects(incidents, snapshot)
 
@@ -143,6 +150,7 @@ def _nest_effects(incidents: list[Incident], snapshot: HealthSnapshot) -> list[I
 
     `incidents` are sorted with the most urgent first, and keep that order.
     """
+    # A kind that can be an effect is never a cause, so incidents are nested only one level deep.
     causes = [
         incident for incident in incidents if incident.kind not in _CAUSES_BY_EFFECT and incident.severity != "info"
     ]
@@ -225,6 +233,7 @@ def _lacks_worker(lane: QueueHealth, snapshot: HealthSnapshot) -> bool:
     """Return whether no live worker can execute a lane's runs."""
     if lane.unserved > 0:
         return True
+    # Either a worker takes the lane's runs, or the live workers are unknown.
     if lane.workers or snapshot.workers is None:
         return False
     # `unserved` leaves out due ticks, the due timers of awaiting runs, and the runs that a dead worker holds. So if it
@@ -248,6 +257,7 @@ def _no_worker_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each queue that no worker serves, and for each workflow that no worker has."""
 
     def is_about_queue(lane: QueueHealth) -> bool:
+        """Return whether the lane's queue has no worker at all, as opposed to none with this workflow."""
         has_no_worker = snapshot.workers is not None and lane.queue not in snapshot.served_queues
         return lane.is_queue_unserved or has_no_worker
 
@@ -255,10 +265,11 @@ def _no_worker_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
         return f"queue {lane.queue}" if is_about_queue(lane) else f"workflow {lane.workflow}"
 
     for subject, lanes in _group_by(_lanes_without_worker(snapshot), subject_of).items():
-        names = tuple(dict.fromkeys(lane.workflow for lane in lanes))
-        runs = sum(max(lane.unserved, _count_ready_runs(lane, snapshot)) for lane in lanes)
-        if not runs:
+        workflows = tuple(dict.fromkeys(lane.workflow for lane in lanes))
+        run_count = sum(max(lane.unserved, _count_ready_runs(lane, snapshot)) for lane in lanes)
+        if not run_count:
             continue  # Only ticks are waiting, and `_schedule_incidents` reports those.
+        # Without ready runs, the unserved runs have nothing to execute yet.
         is_due = any(lane.ready for lane in lanes)
         is_queue = is_about_queue(lanes[0])
         verb = "serves" if is_queue else "has"
@@ -266,14 +277,14 @@ def _no_worker_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
         yield Incident(
             kind="no-worker",
             subject=subject,
-            count=runs,
+            count=run_count,
             since=_instant_before(snapshot, max(lane.oldest_wait_ms for lane in lanes)) if is_due else None,
             severity="critical" if is_due else "info",  # workers may scale to zero while runs sleep
-            summary=f"No running worker {verb} {subject}, so {count(runs, 'run')} cannot continue",
+            summary=f"No running worker {verb} {subject}, so {count(run_count, 'run')} cannot continue",
             remedy=f"start one with 'osp worker TARGET{queue_option}'",
-            path=_waiting_runs_path(*names),
-            detail=f"this affects {listed(names, _MAX_NAMED)}" if is_queue else "",
-            workflows=names,
+            path=_waiting_runs_path(*workflows),
+            detail=f"this affects {listed(workflows, _MAX_NAMED)}" if is_queue else "",
+            workflows=workflows,
             fails_doctor=any(lane.has_backlog and lane.oldest_wait_ms > _MAX_WAIT_MS for lane in lanes),
         )
 
@@ -291,6 +302,7 @@ def _blocking_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     wait for other runs that need the same capacity.
     """
     for worker in snapshot.workers or ():
+        # A blocked worker reports one text, which has both the problem and its remedy.
         if worker.problem is not None:
             problem, remedy = split_worker_problem(worker.problem)
             yield Incident(
@@ -354,6 +366,7 @@ def _hung_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """
 
     def is_unusually_long(silence: SilentRun, *, limit_without_history: timedelta) -> bool:
+        """Return whether a silence is too long for its step. `usual_us` is None if there is nothing to compare with."""
         limit = limit_without_history
         if silence.usual_us is not None:
             limit = timedelta(microseconds=_HANG_FACTOR * silence.usual_us)
@@ -368,27 +381,28 @@ def _hung_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
         for silence in snapshot.silences
         if is_unusually_long(silence, limit_without_history=MIN_PROBLEM_DURATION)
     )
-    for workflow, runs in _group_by(slow, lambda silence: silence.workflow).items():
-        oldest = min(runs, key=lambda silence: silence.since)
+    for workflow, silences in _group_by(slow, lambda silence: silence.workflow).items():
+        oldest = min(silences, key=lambda silence: silence.since)
         since = to_datetime(oldest.since)
         # The step's name is "" if it is unknown, and the workflow's own name for a task.
-        step = "it" if oldest.step in ("", workflow) else f"step {oldest.step}"
-        usual = "has never completed before"
+        step_text = "it" if oldest.step in ("", workflow) else f"step {oldest.step}"
+        usual_text = "has never completed before"
         if oldest.usual_us is not None:
-            usual = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
+            usual_text = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
         silent_for = duration(snapshot.at - since)
+        # `CONTINUE` is a warning that steps without a recorded result will run again.
         remedy = f"{_remedy_for_hang(oldest)} ({_consequences.CONTINUE}); then set a timeout, or report progress"
-        without_timeout = [silence for silence in runs if not silence.has_timeout]
+        without_timeout = [silence for silence in silences if not silence.has_timeout]
         yield Incident(
             kind="hung",
             subject=workflow,
-            count=len(runs),
+            count=len(silences),
             since=since,
             severity=_warning_if(any(map(is_serious, without_timeout))),
-            summary=f"{count(len(runs), 'run')} of {workflow} may be hung, with no progress for {silent_for}",
+            summary=f"{count(len(silences), 'run')} of {workflow} may be hung, with no progress for {silent_for}",
             remedy=remedy if without_timeout else "wait for its timeout",
             path=f"runs/{oldest.run_id}",
-            detail=f"see run {oldest.run_id}; {step} {usual}",
+            detail=f"see run {oldest.run_id}; {step_text} {usual_text}",
             workflows=(workflow,),
         )
 
@@ -406,20 +420,20 @@ def _backlog_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     served = (lane for lane in behind if lane.workers or not _lacks_worker(lane, snapshot))
     fullest_first = sorted(served, key=lambda lane: -lane.ready)
     for queue, lanes in _group_by(fullest_first, lambda lane: lane.queue).items():
-        names = tuple(lane.workflow for lane in lanes)
-        runs = sum(lane.ready for lane in lanes)
+        workflows = tuple(lane.workflow for lane in lanes)
+        run_count = sum(lane.ready for lane in lanes)
         wait_ms = max(lane.oldest_wait_ms for lane in lanes)
-        name = _name_with_queue(listed(names), queue)
+        name = _name_with_queue(listed(workflows), queue)
         yield Incident(
             kind="backlog",
             subject=f"queue {queue}",
-            count=runs,
+            count=run_count,
             since=_instant_before(snapshot, wait_ms),
             severity=_warning_if(wait_ms > _MAX_WAIT_MS),
-            summary=f"{name}: {count(runs, 'run')} ready, the oldest for {duration(wait_ms)}",
+            summary=f"{name}: {count(run_count, 'run')} ready, the oldest for {duration(wait_ms)}",
             remedy="add workers",
-            path=_waiting_runs_path(*names),
-            workflows=names,
+            path=_waiting_runs_path(*workflows),
+            workflows=workflows,
             lanes=tuple(lanes),
             fails_doctor=wait_ms > _MAX_WAIT_MS,
         )
@@ -430,6 +444,7 @@ def _name_with_queue(name: str, queue: str) -> str:
 
 
 def _lane_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
+    """Yield the incidents of `_incidents_of_lane` for every lane, each with its workflow and lane filled in."""
     for lane in snapshot.queues:
         yield from (
             replace(incident, workflows=(lane.workflow,), lanes=(lane,))
@@ -440,6 +455,7 @@ def _lane_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
 def _incidents_of_lane(lane: QueueHealth, snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield the incidents for a lane's runs that wait behind a limit, keep retrying, or have stopped for attention."""
     name = _name_with_queue(lane.workflow, lane.queue)
+    # This means that many runs are waiting for a limit. A few are normal, however long they wait.
     if lane.has_limit_backlog:
         is_stalled = lane.oldest_limited_ms > _MAX_WAIT_MS and not lane.completed_last_hour
         advice = "check its rate and the runs that hold its slots" if is_stalled else "wait for their turn"
@@ -456,9 +472,12 @@ def _incidents_of_lane(lane: QueueHealth, snapshot: HealthSnapshot) -> Iterator[
             detail=describe_limited_steps(lane),
         )
     if retries := lane.retrying:
-        upcoming = f"{next_try(retries.next_at - snapshot.at)}; 'osp retry --now -w {lane.workflow}' skips the delay"
+        next_try_text = (
+            f"{next_try(retries.next_at - snapshot.at)}; 'osp retry --now -w {lane.workflow}' skips the delay"
+        )
+        # The try is due, so what holds it back is the step's limit, and not its delay.
         if lane.limited_steps and retries.next_at <= snapshot.at:
-            upcoming = f"next try {WHEN_LIMIT_ALLOWS}"
+            next_try_text = f"next try {WHEN_LIMIT_ALLOWS}"
         has_lasted = timedelta(milliseconds=retries.longest_ms) >= MIN_PROBLEM_DURATION
         yield Incident(
             kind="retrying",
@@ -467,7 +486,7 @@ def _incidents_of_lane(lane: QueueHealth, snapshot: HealthSnapshot) -> Iterator[
             since=retries.since,
             severity=_warning_if(has_lasted and not lane.pauses),
             summary=f"{name}: {count(retries.runs, 'run')} retrying for {duration(snapshot.at - retries.since)}",
-            remedy="no try while it is paused" if lane.pauses else upcoming,
+            remedy="no try while it is paused" if lane.pauses else next_try_text,
             path=f"runs?retrying=yes&workflow={quote(lane.workflow)}",
             detail=failed_try(retries.last),
             fails_doctor=retries.longest_ms > _MAX_WAIT_MS,
@@ -513,6 +532,8 @@ def _schedule_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     `_can_stall_schedule` tells from the incident's `since` and `fails_doctor` what is wrong, so change both together.
     """
     for schedule in snapshot.schedules:
+        # A schedule has a warning if it has a `problem`, or if it keeps skipping ticks because an earlier run has not
+        # ended (`is_blocked`).
         if schedule.warning is not None:
             if schedule.problem:
                 state, detail = split_schedule_problem(schedule.problem)
@@ -546,6 +567,7 @@ def _failure_count_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
         summary, remedy, warning_count = _REPORT_BY_TALLY_KIND[tally.kind]
         workflow = snapshot.workflow_of(tally)
         nouns = {"runs": "run", "cleanups": "cleanup", "callbacks": "callback", "deliveries": "delivery"}
+        # Offer every noun, such as ``{"runs": "3 runs"}``. The summary's template uses one of them.
         counted_nouns = {plural: count(tally.times, noun, plural) for plural, noun in nouns.items()}
         # Only the kinds that count runs can have deleted ones.
         deleted = tally.times - stored_counts.get((tally.kind, tally.subject), 0) if "{runs}" in summary else 0
@@ -589,15 +611,15 @@ def _unanswerable_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
         # The kind "quorum" means that the request certainly cannot be decided, so those come first. With another kind,
         # people without an account could still answer.
         shortages.sort(key=lambda shortage: (shortage.problem.kind != "quorum", shortage.since))
-        requests = sum(shortage.requests for shortage in shortages)
+        request_count = sum(shortage.requests for shortage in shortages)
         is_certain = shortages[0].problem.kind == "quorum"
         yield Incident(
             kind="unanswerable",
             subject=workflow,
-            count=requests,
+            count=request_count,
             since=to_datetime(shortages[0].since),
             severity=_warning_if(is_certain),
-            summary=f"Too few users can answer {count(requests, 'request')} of {workflow}",
+            summary=f"Too few users can answer {count(request_count, 'request')} of {workflow}",
             remedy="add approvers, or use 'osp reassign OLD NEW'",
             path=f"requests/{shortages[0].request_id}",
             detail="; ".join(f"{shortage.request_id}: {shortage.problem.text}" for shortage in shortages[:_MAX_NAMED]),
@@ -611,6 +633,7 @@ def _unanswerable_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
 def _webhook_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each outgoing webhook that is off, failing or behind, or has abandoned deliveries."""
     for webhook in snapshot.webhooks:
+        # `oldest_at` is the time of the oldest undelivered event; None if nothing is waiting.
         is_late = webhook.oldest_at is not None and snapshot.at - webhook.oldest_at > _MAX_DELIVERY_LAG
         # A failed delivery without a next try has been abandoned.
         abandoned = [delivery for delivery in webhook.failed if delivery.next_at is None]
@@ -663,6 +686,7 @@ def _is_failing(webhook: WebhookInfo, *, abandoned_count: int, is_late: bool) ->
 def _notification_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
     """Yield an incident for each channel whose notifications fail, or that no server sends."""
     for channel, addresses in _group_by(snapshot.undelivered, lambda address: address.channel).items():
+        # An address without a `problem` has had no failure: no server is sending its notifications.
         failing = [address for address in addresses if address.problem is not None]
         remedy = "start 'osp serve' with this channel"
         if failing:
@@ -685,6 +709,7 @@ def _notification_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
 
 
 def _growing_log_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
+    """Yield an incident if a long read keeps SQLite from reusing much of its write-ahead log."""
     if snapshot.held_log_bytes:
         yield Incident(
             kind="growing-log",

@@ -9,6 +9,10 @@ destination goes into one message, the *digest*. To send it, `dispatcher.py` cal
 3. `settle`, which updates or deletes the rows.
 4. `release`, which starts the *gap*: the pause before the next message.
 
+A digest has three lists: open *requests* to answer, *results* (a request has closed or a run has ended), and *problems*
+for operators, such as a failed run. A row's *settlement* says what to store for it afterward. A destination's *pace* is
+its gap and its failures.
+
 A crash between the message and the commits after it repeats the message; nothing else does.
 """
 
@@ -214,6 +218,8 @@ def pause_ends_at(fetch: Query, address: str, pace: Pace, now: int, *, has_incid
     if pace.next_at <= now or not pace.gap:
         return pace.next_at
     gap_started_at = pace.next_at - pace.gap
+    # This query computes the first case, for the requests that become due before the gap ends. It yields None if none
+    # has a deadline.
     [(urgent_at,)] = fetch("urgent_notification_at", address, gap_started_at, pace.next_at)
     if has_incident and not pace.failures:
         urgent_at = min(urgent_at or pace.next_at, gap_started_at + MIN_GAP_US)
@@ -279,6 +285,7 @@ def read_digest(
     owner gets a settlement, but is left out of the digest. With `strict`, people cannot approve a run that they
     started, unless they are named or nobody else could.
     """
+    # The message is an effect, so it must not rest on rows that a failover could lose.
     reader.require_durable()
     rows = list(map(_parse_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
     # A message names only its first entries, so put the requests that expire soonest first.
@@ -338,6 +345,7 @@ class _DigestBuilder:
     def _add_problem(self, row: _DueRow, problem: OperatorProblem) -> None:
         is_sent = self._may_see_workflow(row.workflow)
         if is_sent:
+            # The error may quote that of a child run, whose workflow the owner may not see.
             self.problems.append(problem._replace(detail=without_hidden_child(problem.detail, self._may_see_workflow)))
         self._add_settlement(row, is_sent=is_sent)
 
@@ -355,9 +363,11 @@ class _DigestBuilder:
         self._add_settlement(row, is_sent=is_sent)
 
     def _add_request(self, row: _DueRow, request: RequestState) -> None:
+        """Add an open request if the owner can answer it now, and decide when its row is due again."""
         # If the check fails, this initial value repeats it later.
         availability: VoterSlot | int | None = self._now + MAX_GAP_US
         with self._errors.guard(f"cannot find who may answer request {request.id}", unless=is_outage):
+            # The guard logs an error and continues, unless the database itself has failed.
             availability = self._recipients.availability(self._destination.owner, request, row.workflow)
         if availability is None:  # The owner cannot answer.
             self._add_settlement(row, is_sent=False)
@@ -389,6 +399,7 @@ def _problem_in(reader: Reader, row: _DueRow, destination: Destination, index: i
     if row.request_key == NO_REQUEST and row.status == "failed":
         return problem_of_failed_run(reader.load(row.run) if index < MAX_LISTED else None, row.run_id, name)
     is_current = request is not None and request.is_open and request.revision == row.revision
+    # The destinations of `EVERYBODY` get an attention request as an ordinary request, and not as a problem.
     if request is not None and is_current and request.kind == "attention" and destination.owner != EVERYBODY:
         return OperatorProblem(f"Run {name} needs attention", request.prompt, f"requests/{request.id}")
     return None
@@ -399,6 +410,7 @@ def _with_edited_payload(reader: Reader, request: RequestState, index: int) -> R
 
     `index` is the request's place in its list in the digest. The rows of ``due_notifications`` have no payloads.
     """
+    # Only approvals can be edited, and each edit raises the revision.
     if request.kind != "approval" or request.revision == 1 or index >= MAX_LISTED:
         return request
     rows = reader.query("request_by_id", request.id)
@@ -416,7 +428,11 @@ def settle(transaction: Transaction, address: str, settlements: Sequence[Settlem
             transaction.execute("delete_notification", *row_key)
         else:
             transaction.execute(
-                "settle_notification", *row_key, settlement.due_at, transaction.now if settlement.is_sent else None
+                # The last argument is the time of sending, or None if this digest has left the row out.
+                "settle_notification",
+                *row_key,
+                settlement.due_at,
+                transaction.now if settlement.is_sent else None,
             )
 
 
@@ -441,20 +457,20 @@ def release(
         wait_us: how long the other side asked to wait.
         random: returns a number from 0 to 1, for the jitter.
     """
-    before = after = claimed.pace
+    old_pace = new_pace = claimed.pace
     now = transaction.now
     if problem is not None:
-        failures = before.failures + 1
-        since = now if before.failing_since is None else before.failing_since
+        failures = old_pace.failures + 1
+        failing_since = now if old_pace.failing_since is None else old_pace.failing_since
         # The pause is the longer of the backoff and `wait_us`. Only the part beyond `wait_us` may be cut short.
         gap = max(backoff_us(failures, random) - wait_us, 0)
-        after = Pace(now + wait_us + gap, gap, failures, since, problem)
+        new_pace = Pace(now + wait_us + gap, gap, failures, failing_since, problem)
     elif sent:
         # The gap doubles for as long as each message follows the end of the last gap within that gap's length.
-        is_busy = not before.failures and now <= before.next_at + before.gap
-        gap = min(max(2 * before.gap, MIN_GAP_US), MAX_GAP_US) if is_busy else MIN_GAP_US
-        after = Pace(now + gap, gap)
-    transaction.execute("release_address", claimed.address, claimed.until, *after)
+        is_busy = not old_pace.failures and now <= old_pace.next_at + old_pace.gap
+        gap = min(max(2 * old_pace.gap, MIN_GAP_US), MAX_GAP_US) if is_busy else MIN_GAP_US
+        new_pace = Pace(now + gap, gap)
+    transaction.execute("release_address", claimed.address, claimed.until, *new_pace)
 
 
 def abandoned_settlements(settlements: Sequence[Settlement], before: Pace, now: int) -> list[Settlement]:

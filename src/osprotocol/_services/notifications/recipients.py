@@ -6,6 +6,9 @@ An *owner* is the key under which addresses are stored: a user's identity (norma
 Notifying takes two steps. When it scans, the dispatcher queues a notification for all of `owners_to_notify`. When a
 message is due, `outbox.py` calls `availability` to leave out those who cannot answer at that time. A *voter slot* is
 one approver's right to give one answer.
+
+An *approver* of a request is a name or group in its list. To answer, a user also needs the role ``approver``. A user
+who is *away* has named a *deputy* for all requests, whereas a *delegation* hands over a single request.
 """
 
 from __future__ import annotations
@@ -131,7 +134,10 @@ class Recipients:
 
     @property
     def snapshot(self) -> tuple[object, ...]:
-        """Everything that `owners_to_notify` and `destinations_of` depend on, to compare with another instant."""
+        """Everything that `owners_to_notify` and `destinations_of` depend on, to compare with another instant.
+
+        If it differs from that of the last scan, the dispatcher reads all open requests again.
+        """
         absent = [owner for owner in self._user_by_owner if self._absence_of(owner) is not None]
         return self._user_by_owner, self._addresses_by_owner, self._devices_by_owner, self.channels, absent
 
@@ -143,7 +149,11 @@ class Recipients:
         return [user.name for user in self._user_by_owner.values() if _is_approver(user)]
 
     def owner_of(self, name: str) -> str:
-        """Return the owner that a name refers to. The current or a former address of a user's account also works."""
+        """Return the owner that a name refers to. The current or a former address of a user's account also works.
+
+        An unknown name yields its own normalized form. An alias that is not yet known is looked up in the database, and
+        cached.
+        """
         owner = identity(name)
         if owner in self._user_by_owner or owner in self._members_by_group or owner in self._addresses_by_owner:
             return owner
@@ -195,6 +205,7 @@ class Recipients:
         empty list turns that off.
         """
         user = self._user_by_owner.get(owner)
+        # The owner is a disabled or unknown user. Groups and `EVERYBODY` have no user, but may have addresses.
         if user is None and is_person(owner):
             return ()
         stored = self._addresses_by_owner.get(owner)
@@ -235,16 +246,18 @@ class Recipients:
 
     def _resolve_owners(self, approvers: str, rules: str) -> dict[str, None]:
         """Compute the result of `owners_to_notify`, as a dictionary that serves as an ordered set."""
-        names = list(map(self.owner_of, decode_or(approvers, list, [])))
-        owners: dict[str, None] = {} if names else {EVERYBODY: None}
-        for name in names:
-            away = self._absence_of(name)
-            if is_group(name) and not self.destinations_of(name):
-                owners.update(dict.fromkeys(self._members_by_group.get(name, ())))
+        approver_owners = list(map(self.owner_of, decode_or(approvers, list, [])))
+        owners: dict[str, None] = {} if approver_owners else {EVERYBODY: None}
+        for owner in approver_owners:
+            away = self._absence_of(owner)
+            if is_group(owner) and not self.destinations_of(owner):
+                owners.update(dict.fromkeys(self._members_by_group.get(owner, ())))
             else:
-                owners[name] = None
+                owners[owner] = None
             if away is not None:
                 owners[identity(away.deputy)] = None
+        # `handed` lists the request's delegations and reassignments. If the rules are damaged, the approvers are still
+        # notified.
         with suppress(CorruptDatabaseError):
             owners.update(dict.fromkeys(self.owner_of(delegation.to) for delegation in parse_rules(rules).handed))
         return owners
@@ -280,7 +293,7 @@ class Recipients:
         return slot
 
     def _has_delegated(self, owner: str, request: RequestState) -> bool:
-        # `handed` has the request's delegations, and its reassignments by an admin.
+        # A reassignment by an admin is in `handed` too, but does not count here.
         delegations = parse_rules(request.rules).handed
         return any(self.owner_of(delegation.by) == owner for delegation in delegations if not delegation.reassigned)
 
@@ -290,6 +303,7 @@ class Recipients:
         A named approver needs a deputy who can be notified and can answer. A member of a group needs enough other
         members who are present and can answer.
         """
+        # A slot has a group if the owner would answer as one of its members.
         if slot.group is None:
             deputy = identity(away.deputy)
             return bool(self.destinations_of(deputy)) and self._voter_slot(deputy, request, workflow) is not None
@@ -312,10 +326,12 @@ class Recipients:
         if user is None or not _is_approver(user) or not user.sees(workflow):
             return None
         if owner not in self._eligibility_by_owner:
+            # Read the facts about the user that the voting rules need, once for all of `_requests`.
             eligibility = eligibility_of(self._query, user.name, self._requests, self._now, strict=self._strict)
             self._eligibility_by_owner[owner] = eligibility
         with suppress(CorruptDatabaseError):
             slot = voter_slot_of(request, user.name, self._eligibility_by_owner[owner])
+            # Any other result says why the user may not answer.
             return slot if isinstance(slot, VoterSlot) else None
         return None
 
