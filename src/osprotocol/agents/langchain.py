@@ -11,7 +11,7 @@ records those tries and the middleware's answer, so that a replay agrees with th
 tells the model about a denial or an edit.
 
 `workflow_context()` returns None inside a step or outside a run, where `Durable` makes no steps. A *turn*
-(`_langchain/agents.py`) is the state of one invocation of the agent. A *verdict* is the policy's rule as it was recorded
+(`_langchain/agents.py`) is the state of one invocation of the agent. A *verdict* is the policy's recorded rule
 for a call (`_verdicts.py`). The context variable `allowed_call` holds the call as the policy saw it, so that changes by
 later middleware can be checked before the tool runs.
 """

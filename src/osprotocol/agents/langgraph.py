@@ -8,7 +8,7 @@ LangGraph can resume a graph only from a checkpointer. A graph without one gets 
 for one pass. The user's own checkpointer is wrapped in a `ThreadSaver`, which reads and writes it in steps. A *thread*
 is LangGraph's word for the checkpoints of one conversation.
 
-`run_graph` validates its options and rewrites the graph, and then hosts its inner function `drive`, which calls `finish`.
+`run_graph` validates its options, rewrites the graph, and hosts its inner function `drive`, which calls `finish`.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ async def run_graph(
             await save_stopped(runnable)
             raise
         except Exception:
-            # The flag gives the steps another identity than those of a normal save, which matters for a retry.
+            # The flag gives the saving steps another identity, so that a retry of the run does not reuse them.
             await thread.save(has_failed=True)
             raise
         await thread.save()

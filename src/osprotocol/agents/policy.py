@@ -173,8 +173,8 @@ def _strictest_ask(ask_by_key: dict[str, Ask], tool: str) -> Ask:
 def _strictness(config: ApprovalConfig) -> tuple[int, ...]:
     """Return a sort key that is greater for stricter approval settings. Earlier items weigh more."""
     return (
-        # Stricter means: no automatic approval, more approvals, named approvers, excluded people (two items), no
-        # `channels`, fewer names that may answer, and an expiry.
+        # Stricter means: no automatic approval, more approvals, named approvers, excluded people (two items), no votes
+        # through MCP or A2A (`channels`), fewer names that may answer, and an expiry.
         not config.auto_approve_on_timeout,
         config.required_approvals,
         bool(config.approvers),

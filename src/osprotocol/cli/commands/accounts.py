@@ -326,6 +326,7 @@ async def token_create(
         token, secret = await services.tokens.add(
             user,
             label,
+            # With None, the token gets the roles that its user has now.
             role or None,
             workflows=workflow or None,
             expires_at=expires_at,

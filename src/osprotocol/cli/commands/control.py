@@ -286,6 +286,7 @@ async def _apply_in_bulk(
         # This is the text for a result without a message of its own, such as "paused".
         success_text = ACTION_BY_COMMAND[type(action)].done
         exit_code = ExitCode.SUCCESS
+        # This applies the action, and yields a result for each run. The snapshots save reading the runs again.
         async for result in apply_command(engine, run_ids, action, snapshots=matching_runs):
             result_with_message = result.model_copy(update={"message": result.message or success_text})
             exit_code = max(exit_code, _write_result(session, result_with_message))

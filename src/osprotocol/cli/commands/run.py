@@ -195,7 +195,7 @@ async def _continue_or_start(foreground: Foreground, new_run: _NewRun) -> int:
     # The log lines that the interrupted run has already written are not printed again.
     foreground = replace(foreground, shown_log_number_by_run={interrupted.run_id: interrupted.log_number})
     if interrupted.choice is Choice.RESTART:
-        # This cancels the interrupted run, and starts the new one.
+        # The interrupted run is being cancelled. Its cleanup ends before the new run begins.
         return await foreground.follow(new_run.start, replaces=interrupted.run_id)
     return await foreground.follow(lambda client: client.get(interrupted.run_id, new_run.workflow))
 
