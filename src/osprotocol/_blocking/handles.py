@@ -50,7 +50,6 @@ R_co = TypeVar("R_co", covariant=True)
 class BlockingExecution(ExecutionMirror[R_co]):
     """The handle to a run, for code without an event loop. It has the members of `Execution`, without ``await``."""
 
-    # A handle is in one of four states, which `_source` resolves on each use:
     def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R_co] | None) -> None:
         self._bound_route = route
         self._id = run_id

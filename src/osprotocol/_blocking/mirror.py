@@ -3,7 +3,7 @@
 A mirror is a blocking object that forwards calls to an async object, its source. For example, ``class
 ClientMirror(Mirror, of=Client)`` gets a blocking method for each public method of `Client`, so the two cannot drift
 apart. Each call runs on the client's event loop, through a `Route`, and async objects in its result are replaced by
-their mirrors. `mirrors.py` declares the mirror classes, and `handles.py` and `client.py` have their concrete subclasses.
+their mirrors. `mirrors.py` declares the mirror classes; `handles.py` and `client.py` have their concrete subclasses.
 
 The return annotation of the async method selects what the blocking method returns:
 

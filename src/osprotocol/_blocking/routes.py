@@ -231,7 +231,7 @@ def reject_workflow_code() -> None:
     # `running` holds an `OwnCode` while a workflow's own function executes, as opposed to a step or other code.
     if isinstance(running_code := running.get(), OwnCode):
         advice = "use 'await ctx.start(...)' or 'await ctx.run(...)', or move the call into a step without 'async'"
-        # `misused` records the error with the run's attempt, and returns it.
+        # `misused` reports the error to the run, so that it counts even if the code catches it, and returns the error.
         raise running_code.misused(
             BlockingCallError("in workflow code, because every replay would repeat the call", advice)
         )

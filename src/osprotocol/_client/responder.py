@@ -1,8 +1,8 @@
 """Validates what a client sends to a run: votes, answers, other commands, messages and calls.
 
 `Responder` implements the answering methods of both `Execution` and `Request`. It turns their arguments into commands,
-and sends those to the engine. A *vote* approves or rejects an approval request; an *answer* is the value for an input or
-attention request. A *message* is a named value for a run to receive, and a *call* is a message that gets a reply.
+and sends those to the engine. A *vote* approves or rejects an approval request; `respond` gives the value for an input
+or attention request. A *message* is a named value for a run to receive, and a *call* is a message that gets a reply.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def check_command(command: c.Command | c.ControlCommand) -> None:
 
 
 def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) -> Message:
-    """Return a validated message. `key` says what it is about, `id` detects a repeat, and `by` is its sender.
+    """Return a validated message. `key` selects the waiting runs, `id` detects a repeat, and `by` is the sender.
 
     Raises:
         InvalidNameError: the name is empty, too long or not printable.

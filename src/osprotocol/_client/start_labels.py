@@ -27,7 +27,7 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
 
     Labels in `options` take precedence over those of hooks, which take precedence over inherited ones.
     """
-    # Hooks whose modules are not imported yet must be registered before they are read below.
+    # Under Django, modules that define hooks may still have to be imported. Elsewhere this does nothing.
     hooks.import_deferred()
     running_code = running.get()
     # Call the hooks in application code and in steps, but not in callbacks or workflow code. There, `@around_step` has

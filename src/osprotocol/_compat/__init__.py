@@ -139,7 +139,8 @@ def approval_arguments(positional: tuple[Any, ...], config: Any, payload: Any) -
     """Return the config and payload of ``wait_for_approval(message, config, payload)``."""
     first, *rest = positional
     is_config = first is None or isinstance(first, _find("protocol.approval.ApprovalConfig"))
-    # After the config, one more positional argument is allowed, unless the payload was passed by name (True is 1).
+    # After the config, one more positional argument is allowed, unless the payload was passed by name. So `payload is
+    # None` serves as the count, 1 or 0.
     if not is_config or config is not None or len(rest) > (payload is None):
         raise TypeError("wait_for_approval() takes only the message by position; pass the other arguments by name")
     _deprecated("wait_for_approval(message, config, payload)", "wait_for_approval(message, config=..., payload=...)")

@@ -82,7 +82,7 @@ class Parameters:
         self._is_remote = False
         """Whether only a server has the workflow's types; see `of_schema`."""
         self._positional = self._names[:positional]
-        # Let each annotation accept bytes, and make the fields with defaults optional.
+        # Let each `bytes` in an annotation store any binary data, and make the fields with defaults optional.
         annotation_by_name = {name: with_binary_support(annotation) for name, annotation in types.items()}
         annotation_by_name |= {name: _optional(annotation_by_name[name], default) for name, default in defaults.items()}
         typed_dict: Any = cast(Any, TypedDict)(owner, annotation_by_name)
@@ -246,7 +246,7 @@ class Parameters:
         return self._arguments(self._load_given(fields))
 
     def _load_given(self, fields: Any) -> dict[str, Any]:
-        """Load the JSON of an outside caller, who may write a duration as ``"2h"``."""
+        """Load an outside caller's named fields. On failure, try again with durations like ``"2h"`` in ISO form."""
         try:
             return self._codec.load(encode(fields))
         except InvalidValueError:

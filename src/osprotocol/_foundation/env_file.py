@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 OPTION: Final = "--env-file"
 _NAME: Final = re.compile(r"[\w.:-]+")
+"""The names that may be assigned. A name without a value must be a Python identifier; see `_problem_of`."""
 _NOT_UTF8: Final = re.compile("[\0\udc80-\udcff]")
 """Matches the traces of other encodings: NULs from UTF-16 that was appended to a UTF-8 file, and the surrogates to
 which ``surrogateescape`` decodes the bytes of a legacy encoding."""
@@ -65,6 +66,7 @@ def unread_url_advice(folder: Path, database: Path) -> str | None:
         return None
     if not address or _is_address_of(database, address, folder):
         return None
+    # The variable can only be empty here, since `address_in_environment` has returned None.
     if "OSP_URL" in os.environ:
         return f".env sets OSP_URL, but the empty OSP_URL of the environment wins; unset it, and use osp {OPTION} .env"
     return f".env sets OSP_URL, but is not read by default; use osp {OPTION} .env, or load it in your program"
@@ -96,12 +98,14 @@ def _is_address_of(database: Path, address: str, folder: Path) -> bool:
 
 
 def _parse(path: str) -> list[Binding]:
+    """Return the statements of a file, including invalid ones. Raise `InvalidOptionError` if it is unreadable."""
     from dotenv.parser import parse_stream  # `dotenv_values` would skip a line that it cannot parse
 
     try:
         with Path(path).open("rb") as file:
             data = read_at_most(file, OPTION, limits.VALUE_BYTES)
-        # A legacy encoding is harmless in a comment. `_problem_of` rejects it elsewhere.
+        # `is_wide` detects UTF-16 and UTF-32. Anything else is read as UTF-8 with invalid bytes kept, because a legacy
+        # encoding is harmless in a comment. `_problem_of` rejects such bytes elsewhere.
         text = decode_text(data, OPTION) if is_wide(data) else data.decode(errors="surrogateescape")
     except InvalidOptionError as error:
         raise InvalidOptionError(OPTION, f"cannot read {path}: {error.problem}") from None
@@ -134,5 +138,9 @@ def _values_of(statements: Iterable[Binding]) -> dict[str, str]:
     """Return the values by name, expanding each ``${NAME}`` from the environment, or else from an earlier line."""
     from dotenv.main import resolve_variables  # with `dotenv_values`, the file would override the environment here
 
-    assigned = [(line.key, line.value) for line in statements if line.key is not None and line.value is not None]
+    assigned = [
+        (statement.key, statement.value)
+        for statement in statements
+        if statement.key is not None and statement.value is not None
+    ]
     return {name: value or "" for name, value in resolve_variables(assigned, override=False).items()}

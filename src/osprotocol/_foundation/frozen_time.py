@@ -7,7 +7,11 @@ There are two cases in which the two differ:
   real ``datetime.now()``.
 
 Either way, a translation keeps the distance from the present: "in one hour" stays in one hour. In all other cases,
-times are unchanged. An instant is an integer of microseconds since 1970.
+times are unchanged. An *instant* is an integer of microseconds since 1970, and a *moment* is a datetime.
+
+Each function tests for the two cases with `_ahead_of_application` (the fixture) and `frozen_now` (a frozen time). Each
+returns None if its case does not apply. The "real" in `real_instant` and `real_bound` means "on the engine's clock",
+even if that is virtual.
 """
 
 from __future__ import annotations
@@ -17,6 +21,7 @@ from datetime import UTC, datetime, timedelta
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Clock, SystemClock, from_datetime, frozen_now, to_datetime
 
 _IMPORTED_AT = SystemClock().now()
+"""The real instant at which this module was imported, which stands for the start of the process."""
 _EARLIEST = from_datetime(datetime.min.replace(tzinfo=UTC))
 _LATEST = from_datetime(datetime.max.replace(tzinfo=UTC))
 _STORED_WITHIN_US = 60 * US_PER_S
@@ -44,7 +49,12 @@ def real_bound(moment: datetime, clock: Clock, *, is_lower: bool = False) -> dat
     """Translate a bound of a filter on stored times, such as ``started_after``, to the engine's `clock`.
 
     This is like `real_instant`, except that the bound may have been read from a run, in which case it needs no
-    translation. `is_lower` is True for an "after" bound and False for a "before" bound.
+    translation. `is_lower` is True for an "after" bound and False for a "before" bound. With the time frozen at noon on
+    1 January 2020, and the engine's clock at 09:00 today:
+
+        08:59 today        read from a run, so unchanged
+        13:00 in 2020      10:00 today
+        11:00 in 2020      08:00 today; as a lower bound, one hour before this module was imported
     """
     if moment.tzinfo is None:  # the caller rejects it
         return moment
@@ -52,20 +62,20 @@ def real_bound(moment: datetime, clock: Clock, *, is_lower: bool = False) -> dat
         # Virtual time stands still, so "until now" has to include the virtual instant itself.
         is_until_now = not is_lower and -_JUST_NOW_US < ahead_us <= 0
         return to_datetime(clock.now() + (US_PER_MS if is_until_now else ahead_us))
-    frozen = frozen_now(clock)
-    if frozen is None:
+    frozen_at = frozen_now(clock)
+    if frozen_at is None:
         return moment
     instant = from_datetime(moment)
     now = clock.now()
     # Assume that the bound was read from a run if it is within this process's real lifetime, and nearer to the real
     # time than to the frozen time. A wrong guess makes the filter select another period.
     is_recent = _IMPORTED_AT - _STORED_WITHIN_US <= instant <= now + _STORED_WITHIN_US
-    if is_recent and abs(instant - now) < abs(instant - frozen):
+    if is_recent and abs(instant - now) < abs(instant - frozen_at):
         return moment
     # If the frozen time does not tick (two readings are equal), then to the user everything in this process has
     # happened at the frozen instant. A lower bound up to that instant must therefore reach back to the import.
-    includes_standstill = is_lower and instant <= frozen and frozen_now(clock) == frozen
-    return to_datetime(_shifted(moment, (_IMPORTED_AT if includes_standstill else now) - frozen))
+    includes_standstill = is_lower and instant <= frozen_at and frozen_now(clock) == frozen_at
+    return to_datetime(_shifted(moment, (_IMPORTED_AT if includes_standstill else now) - frozen_at))
 
 
 def for_server(moment: datetime | timedelta | None, clock: Clock) -> datetime | timedelta | None:

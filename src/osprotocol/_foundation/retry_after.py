@@ -24,7 +24,8 @@ def retry_after_us(headers: Mapping[str, Any], now: int) -> int | None:
     """Return the delay that a response's headers ask for, capped at a day; None if they ask for none.
 
     The header holds either seconds or a date. A date is measured from the response's own ``Date`` header if there is
-    one, so the server's clock need not agree with ours.
+    one, so the server's clock need not agree with ours. A date in the past gives 0. ``Retry-After-Ms``, which is not
+    standard, takes precedence because it is more precise.
     """
     value_by_name = {str(name).lower(): str(value).strip() for name, value in headers.items()}
     for name, unit_us in (("retry-after-ms", 1_000), ("retry-after", US_PER_S)):  # model providers send the first
@@ -47,10 +48,12 @@ def delay_us_of(error: BaseException | None, now: int) -> int:
         if error is None:
             break
         for headers in (getattr(source, "headers", None) for source in (getattr(error, "response", None), error)):
+            # A delay of 0 counts as none, so the search continues.
             if isinstance(headers, Mapping) and (delay := retry_after_us(headers, now)):
                 return delay
         if isinstance(seconds := getattr(error, "retry_after", None), int | float) and 0 < seconds < math.inf:
             return math.ceil(min(seconds * US_PER_S, _MAX_WAIT_US))
+        # Continue with the first member of a group, or else with the exception that led to this one.
         error = error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error.__cause__ or error.__context__
     return 0
 

@@ -8,6 +8,9 @@ the standard streams to observe each record:
 1. `_call_handlers` starts a `_Dispatch`, and lets `logging` call the handlers.
 2. `RootHandler.handle` only postpones itself. `_note_acceptance` and `_note_write` record what the others do.
 3. `_call_handlers` marks the record if it was printed, and then calls the postponed handlers.
+4. The subclass reads that mark with `is_printed`.
+
+Each patch takes the function that it replaces as its first argument, `original`; see `_wrap`.
 """
 
 from __future__ import annotations
@@ -33,6 +36,7 @@ _log = logging.getLogger("osprotocol.logging")
 _warn_once = threading.Semaphore()
 _log.addFilter(lambda record: _warn_once.acquire(blocking=False))  # also covers the records of step processes
 _listener_by_queue_id: weakref.WeakValueDictionary[int, QueueListener] = weakref.WeakValueDictionary()
+"""The started listeners, by the `id` of their queue; see `_note_listener`."""
 
 
 @dataclass(slots=True)
@@ -118,7 +122,7 @@ def _wrap(undo: ExitStack, target: object, name: str, around: Callable[..., Any]
 
 def _call_handlers(original: Callable[..., None], logger: logging.Logger, record: logging.LogRecord) -> None:
     """Wrap `Logger.callHandlers`: run the application's handlers, and then the postponed `RootHandler`s."""
-    outer = _thread.dispatch  # dispatches nest if a handler itself logs
+    outer = _thread.dispatch  # Dispatches nest if a handler itself logs.
     dispatch = _thread.dispatch = _Dispatch(record)
     try:
         original(logger, record)
@@ -129,6 +133,7 @@ def _call_handlers(original: Callable[..., None], logger: logging.Logger, record
     if dispatch.has_printed or any(_leads_to_console(handler, record) for handler in dispatch.accepted_by):
         setattr(record, _PRINTED, True)
     for handler in dispatch.postponed:
+        # This record's dispatch is over, so `RootHandler.handle` now emits it.
         handler.handle(record)
 
 

@@ -17,6 +17,7 @@ from osprotocol._foundation.platform import system
 from osprotocol.errors import InvalidOptionError
 
 PASSWORD_SETTING: Final = re.compile(r"(?:passw\w{0,9}|pwd)\s*=", re.IGNORECASE)
+"""Matches a password in a query or connection string, such as ``password=`` or ``pwd=``."""
 _POSTGRES: Final = re.compile(r"postgres(?:ql)?(?:\+\w+)?:", re.IGNORECASE)
 _SQLITE_WITH_DRIVER: Final = re.compile(r"sqlite\+(?:pysqlite|aiosqlite)://", re.IGNORECASE)
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+]{0,30})://")
@@ -30,7 +31,7 @@ _VALID_FORMS_ADVICE: Final = "use a path, postgresql://USER@HOST/DATABASE or htt
 
 
 def is_url(value: object) -> bool:
-    """Return whether a value has a type that `text_of` accepts."""
+    """Return whether a value has a type that `text_of` accepts. ``render_as_string`` marks SQLAlchemy's URL."""
     return isinstance(value, str | os.PathLike) or hasattr(value, "render_as_string") or _is_pydantic_url(value)
 
 
@@ -108,8 +109,12 @@ def may_have_password(text: str) -> bool:
 def path_of(address: str) -> str:
     """Return the path of the SQLite file in an address that is neither a server's nor PostgreSQL's.
 
-    ``sqlite:`` is only a prefix, so ``sqlite:///x.db`` is ``/x.db``. With a driver, SQLAlchemy's rules apply, so
-    ``sqlite+pysqlite:///x.db`` is the relative path ``x.db``.
+    ``sqlite:`` is only a prefix, but with a driver, SQLAlchemy's rules apply:
+
+        runs.db, sqlite:runs.db        runs.db
+        sqlite:///runs.db              /runs.db
+        sqlite+pysqlite:///runs.db     runs.db
+        mysql://host/db, host:8080     rejected
 
     Raises:
         InvalidOptionError: the address does not seem to be meant as a file, so no file must be created for it.
@@ -129,12 +134,14 @@ def path_of(address: str) -> str:
         scheme = _SCHEME.match(address)
         problem = f"'{scheme[1]}://' is not supported" if scheme else "does not begin with a valid scheme"
         raise InvalidOptionError("url", f"{problem}; {_VALID_FORMS_ADVICE}")
+    # On Windows, this removes the slashes before a drive letter. Elsewhere it changes nothing.
     path = system.path_in_url(address.removeprefix("sqlite:"))
     # An existing file is accepted however odd its name is. The checks below only prevent creating one.
     if _exists(path):
         return path
     if may_have_password(path) or _KEYWORDS.search(path):
         raise InvalidOptionError("url", f"looks like a connection string, but is not a URL; {_VALID_FORMS_ADVICE}")
+    # A host and port without a scheme, such as "localhost:8080".
     if re.fullmatch(r"[\w.-]*[\w-]:\d+", address):
         raise InvalidOptionError("url", f"{address!r} is not a file; for a server, use http://{address}")
     return _reject_unexpanded_variables(path)
@@ -148,6 +155,7 @@ def _exists(path: str) -> bool:
 def _reject_unexpanded_variables(path: str) -> str:
     """Return the path unchanged, or raise if a part that does not exist yet looks like an unexpanded variable."""
     parent, name = path.rstrip("/"), path
+    # Walk up from the file until a folder exists, and check each name on the way.
     while name and not _exists(parent):
         parent, name = os.path.split(parent)
         if _VARIABLE.search(name):
@@ -161,6 +169,7 @@ def _sqlalchemy_path(rest: str) -> str:
     """Return the file named by `rest`, the part of a SQLAlchemy URL after ``://``."""
     from urllib.parse import unquote
 
+    # `rest` begins with the slash that ends the empty host, which is not part of the path.
     path = unquote(rest[1:])
     if not rest.startswith("/") or path in ("", ":memory:") or "?" in rest or "\x00" in path or may_have_password(path):
         advice = "use sqlite+pysqlite:///relative.db or sqlite+pysqlite:////absolute.db"

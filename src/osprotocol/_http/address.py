@@ -61,6 +61,7 @@ def parse_address(url: str) -> Address:
         raise InvalidOptionError("url", "has no host, or has a space; use http://HOST:PORT")
     if parts.query or parts.fragment or PASSWORD_SETTING.search(url):
         raise InvalidOptionError("url", "has a query or fragment; use http://HOST:PORT")
+    # `urlsplit` has removed the brackets of an IPv6 address, so put them back.
     host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
     is_local = is_loopback(parts.hostname)
     is_unencrypted = parts.scheme == "http"
@@ -91,6 +92,7 @@ def is_loopback(host: str) -> bool:
         address = ipaddress.ip_address(host.strip("[]"))
     except ValueError:
         return host.lower() == "localhost"
+    # An IPv6 address can wrap an IPv4 address, as ``::ffff:127.0.0.1`` does.
     mapped_ipv4 = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
     return (mapped_ipv4 or address).is_loopback
 
@@ -98,7 +100,7 @@ def is_loopback(host: str) -> bool:
 def find_token(explicit_token: str | None) -> Token | None:
     """Return the token from the argument, ``OSP_TOKEN`` or the file that ``OSP_TOKEN_FILE`` names, in that order.
 
-    Return None if there is no token.
+    Return None if there is no token. An empty `explicit_token` skips ``OSP_TOKEN``, but not the file.
 
     Raises:
         InvalidOptionError: the text is not a valid token, or the file cannot be read.

@@ -2,7 +2,8 @@
 
 User values (inputs, answers, payloads) arrive here as JSON text, which may end in type metadata: whitespace that
 parsing would drop. So bodies are spliced together from text, and user values are inserted unchanged: see `_merged` and
-`_field`. The routes that read these requests are in `server/routes/`.
+`_field`. The routes that read these HTTP requests are in `server/routes/`. In names such as `request_path` and
+`request_id`, a *request* is instead a run's question to a person.
 """
 
 from __future__ import annotations
@@ -122,6 +123,7 @@ def _merged(*json_objects: bytes) -> bytes:
 
 def _options_field(options: RunOptions | None) -> bytes:
     """Return the ``options`` field of a body, with a leading comma; empty if there are no options."""
+    # Reject the option `connection`: a server cannot join the caller's database transaction.
     refuse_connection(options)
     if options is None:
         return b""
@@ -168,6 +170,7 @@ def body_of(model: Wire) -> bytes:
 
 def bulk_body(run_ids: Sequence[str], command: c.ControlCommand) -> bytes:
     """Return the body that applies a control command to the listed runs."""
+    # Each command has only some of these fields. `by` is not sent, because the token says who acts.
     options = {name: value for name, value in command._asdict().items() if name in ("reason", "graceful", "again")}
     return encode({"action": ACTION_BY_COMMAND[type(command)].name, "runIds": run_ids, **options}).encode()
 
@@ -215,7 +218,10 @@ def path_and_body_of(run_id: str, command: c.Command) -> tuple[str, bytes]:
 
 
 def _answer_path(run_id: str, request_id: str | None, suffix: str, kind: str) -> str:
-    """Return the path for answering a request. Without `request_id`, the server chooses the run's open request."""
+    """Return the path for answering a request. Without `request_id`, the server chooses the run's open request.
+
+    `kind` is only the word for the request in the error.
+    """
     if request_id is None:
         return run_path(run_id, suffix)
     if request_id.rpartition("-")[0] != run_id:
@@ -224,7 +230,7 @@ def _answer_path(run_id: str, request_id: str | None, suffix: str, kind: str) ->
 
 
 def _gate_body(command: c.OpenRequest) -> bytes:
-    """Return the body that opens an input or approval request on a run from outside."""
+    """Return the body that opens a *gate*: an input or approval request that a client adds to a run."""
     if command.kind == "input":
         gate = GateBody(
             kind="input", prompt=command.prompt, schema=decode(command.schema), timeout_ms=command.timeout_ms
@@ -243,6 +249,7 @@ def _gate_body(command: c.OpenRequest) -> bytes:
         escalate_ms=command.escalate_ms,
         escalate_to=command.escalate_to,
     )
+    # `Any` is only for the type checker.
     on_reject: Any = command.on_reject
     schema = decode(command.schema)
     gate = GateBody(kind="approval", prompt=command.prompt, config=config, schema=schema, on_reject=on_reject)
@@ -282,6 +289,7 @@ def _filter_query(filter: Filter) -> dict[str, Any]:
         "endedBefore": _format_instant("ended_before", filter.ended_before),
         "failure": filter.failure,
         "arguments": filter.arguments,
+        # False means no restriction here, so it is left out.
         "retrying": _format_bool(filter.retrying or None),
     }
 

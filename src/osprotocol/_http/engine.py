@@ -6,6 +6,9 @@
 
 Live changes arrive on one `EventStream` of all the server's events. It drives `Watches`, which updates the handles of
 runs, and wakes the iterators of `events`. Both then query the server for what has changed.
+
+A method that takes a `listener` subscribes it in three steps: read `Watches.generation`, send the HTTP request, and
+pass both to `_publish_update`. By the generation, `Watches` detects events that were missed in between.
 """
 
 from __future__ import annotations
@@ -110,7 +113,11 @@ class HttpEngine:
         address: the server.
         token: the client's token.
         clock: converts between durations and instants, for pruning and for delayed starts.
-        ids: generates the idempotency keys of requests.
+        ids: generates the idempotency keys of HTTP requests.
+
+    Attributes:
+        person: the name of the token's owner; empty until `begin`.
+        notices: logs alerts for this process, such as the failure of a run.
     """
 
     name = "http"
@@ -127,6 +134,8 @@ class HttpEngine:
     ) -> None:
         self.person = ""
         self.transport = Transport(address, token, ids or Ids())
+        # The last argument is called if the server rejects the token. The woken iterators then get the error from their
+        # own query.
         self.stream = EventStream(
             self.transport, self._has_listeners, self._on_message, self._on_open, self._wake_iterators
         )
@@ -200,6 +209,7 @@ class HttpEngine:
             run_id = payload.pop("runId")
             if run_id in self.watches:
                 self._logs.add(run_id, [load(LogLine, payload)])
+        # An event of a run has these two fields. Any other message is ignored.
         elif isinstance(payload, dict) and "number" in payload and "runId" in payload:
             self.watches.on_event(payload)
             for wakeup, run_id in self._run_id_by_wakeup.items():
@@ -245,6 +255,7 @@ class HttpEngine:
             )
         except IdempotencyConflictError:
             # Old releases only: they did not sort sets, so the idempotency key may belong to this input unsorted.
+            # `ReorderedJson` is bytes that sorting has changed, and that remember their unsorted form.
             if not isinstance(data, ReorderedJson):
                 raise
             return await self.start(workflow, data.unsorted_json, options, listener)
@@ -271,6 +282,7 @@ class HttpEngine:
         bodies.start_body(workflow.name, b"", options if is_many else workflow._keyed(options, inputs[0]))
         if workflow.name not in self._info_by_name:
             await self._load_workflows()  # the server may have been deployed since
+        # Raise if the server does not have the workflow.
         self._catalog().require(workflow.name)
 
     async def _load_workflows(self) -> None:
@@ -389,6 +401,7 @@ class HttpEngine:
                     raise
                 continue  # `post` has paused, and the call's id makes it safe to repeat
             if not response_json["pending"]:
+                # Rebuild the stored text: the JSON, followed by the type metadata that `Transport` has set aside.
                 return f"{encode(response_json['result'])}{response_json.get(METADATA_KEY, '')}".encode()
 
     @_calls_server
@@ -451,6 +464,7 @@ class HttpEngine:
     async def find_request(self, request_id: str) -> Request:
         response_json = await self.transport.get(bodies.request_path(request_id))
         request = load_request(response_json)
+        # A gate is a request that a client has added from outside. Keep the type metadata that parsing has dropped.
         request._gate_type_metadata = response_json.get(METADATA_KEY, "")
         return request
 
@@ -464,6 +478,7 @@ class HttpEngine:
         """Add the lines after the last cached one to the cache; the newest lines if none is cached."""
         last_number = self._logs.last_number(run_id)
         try:
+            # `logs` adds the lines to the cache. A negative limit asks for the newest lines.
             await self.logs(run_id, last_number, limits.PAGE_SIZE if last_number else -limits.LOG_LINES_IN_MEMORY)
         except Exception as error:  # noqa: BLE001 - the next call of `recent_logs` tries again
             if not is_rejection(error):
@@ -487,6 +502,7 @@ class HttpEngine:
         if limit < 0:
             # The server returns only one page of the newest items. For more, read all of them and keep the end.
             if -limit > limits.PAGE_SIZE:
+                # `limits.NUMBER` is so large that it means no limit.
                 return (await self._read_numbered(path, 0, limits.NUMBER))[limit:]
             return list((await self.transport.get(path, _newest_query(-limit)))["items"])
         items: list[dict[str, Any]] = []
@@ -524,6 +540,7 @@ class HttpEngine:
                 except UnreachableError:
                     pass  # the live stream wakes this loop when the server is back
                 for event in new_events:
+                    # A cursor orders the events of all runs, and a number those of one run.
                     after = event.cursor if run_id is None else event.number
                     yield event
                 if not new_events:
@@ -552,6 +569,7 @@ class HttpEngine:
             StoreError: an event that was yielded no longer exists, because a database failover has lost it.
         """
         update = ReceivedUpdate(await self.transport.get(bodies.run_path(run_id)))
+        # `update.event` is the number of the run's newest event.
         if after > max(first, update.event):
             raise StoreError("the database", "a failover has lost events of this stream; read them again")
         return update.status.is_final and after >= update.event
@@ -650,6 +668,7 @@ class HttpEngine:
 
     @_calls_server
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
+        # For example, "/queues/mail/pause".
         path = f"/{kind}s/{check_name(name, f'{kind} name')}/{'pause' if paused else 'resume'}"
         body = bodies.body_of(ReasonBody(reason=reason))
         token = await self._token_for(by)

@@ -4,7 +4,11 @@ A GET can always be repeated. A POST can too, because all its tries carry the sa
 response is raised as the exception that the server had (see `problems.py`).
 
 The type metadata of a user value is whitespace in the JSON, which a gateway may drop. If the server supports it, the
-metadata therefore also travels in a field named ``notes`` (see `_values/notes_field.py`).
+metadata therefore also travels in a field named ``notes`` (see `_values/notes_field.py`). In a parsed response, callers
+find it under `METADATA_KEY`.
+
+`get`, `post`, `delete` and the downloads all call `_request`, which loops over the tries. In each try, `_send` makes
+the HTTP request, and `_read_json` turns the response into a value or an exception. Only `stream` bypasses the loop.
 """
 
 from __future__ import annotations
@@ -61,6 +65,7 @@ _STREAM_TIMEOUT_S = 45.0
 _UNAVAILABLE_STATUSES = (502, 503, 504)
 _JSON = "application/json"
 _PROBLEM = "application/problem+json"
+"""The content type of the server's error responses."""
 _STREAM = "text/event-stream"
 
 
@@ -189,12 +194,14 @@ class Transport:
             OSProtocolError: the server has responded with that error.
         """
         headers = {"Content-Type": _JSON, "Idempotency-Key": f"{self._ids.bits(128):032x}"}
+        # Pass on the caller's trace, and the id of the run whose step or callback makes this request, if any.
         headers |= to_headers(caller_context())
         if run_id := calling_run_id():
             headers["OSP-Calling-Run"] = run_id
         send = partial(self._request, "POST", path, headers=headers, token=token, should_retry=True)
         if self.supports_notes:
             with _suppress_notes_rejection():
+                # Copy the type metadata of the body's user values into the field ``notes``.
                 return await send(body=with_notes(body, values_with_metadata(body)))
         # The server does not support notes, or has just rejected them.
         return await send(body=body)
@@ -285,6 +292,7 @@ class Transport:
         if isinstance(cause, OSProtocolError):
             return cause
         detail = str(cause) or type(cause).__name__
+        # OpenSSL reports this when a TLS handshake gets a plain HTTP response.
         if "WRONG_VERSION_NUMBER" in detail:
             detail = "the server uses http, not https"
         return UnreachableError(self.address.url, detail.splitlines()[0])
@@ -328,6 +336,8 @@ class Transport:
         """
         try:
             with translate_response_errors():
+                # The keys are JSON Pointers to the user values. Entries of ``notes`` with other keys are not metadata,
+                # and are left out first.
                 metadata_by_pointer = metadata_in(body, without_named_notes(content))
         except InvalidValueError as error:  # the response is at fault, not the caller's value
             raise EngineError(self.address.url, f"in the response, {error}") from None

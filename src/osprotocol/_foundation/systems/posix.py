@@ -1,5 +1,7 @@
 """Implements `System` for Linux and macOS. `interface.py` documents each function and constant.
 
+The module itself is the implementation: callers reach it as `platform.system`. `windows.py` has the same functions,
+which is why some are trivial here.
 This file must be importable on Windows too, so modules that Windows lacks are imported inside functions, as are those
 that are slow to load.
 """
@@ -24,7 +26,9 @@ from osprotocol._foundation.systems.interface import Access, Supervised
 
 OPEN_FILES_TOOL = "'lsof'"
 NEEDS_REUSEADDR = True
+"""A server needs ``SO_REUSEADDR`` to listen again right after a restart."""
 CAN_WAIT_FOR_LOCKS = True
+"""SQLite may block in the system until a lock is free, instead of polling."""
 FILES_MAY_BE_BUSY = False
 STOPPED_EXIT_CODES: tuple[int, ...] = (-signal.SIGTERM, 128 + signal.SIGTERM)
 """Python reports a signal as its negative number. A shell whose command was terminated exits with 128 plus the
@@ -55,6 +59,7 @@ def name_of_user(uid: int) -> str:
 
 
 def why_untrusted(place: Path) -> str | None:
+    """Return why another user may have written a file or folder; None if there is no reason to think so."""
     trusted_uids = {os.geteuid()}
     if os.geteuid() == 0:
         # The person who ran sudo controls what root does here anyway, so trust that person's files too. Git has done
@@ -91,6 +96,7 @@ def create_private_folder(folder: Path) -> None:
 
 
 def share_like(original: Path, copy: Path) -> None:
+    """Give a private copy the owner, group and mode of its original, as far as this user may."""
     status = original.stat()
     mode = stat.S_IMODE(status.st_mode)
     try:
@@ -109,10 +115,12 @@ def protect_like(database: Path, companions: Sequence[Path]) -> None:
 
 
 def path_in_url(text: str) -> str:
+    """Return the text unchanged, because only Windows has drive letters to handle."""
     return text
 
 
 def filesystem_of(path: Path) -> str | None:
+    """Return the type of the file system that holds a path, such as ``nfs``; None if it is unknown."""
     real_path = os.path.realpath(path)
     mounts = _linux_mounts() if sys.platform == "linux" else _bsd_mounts(os.stat(real_path).st_dev)
     # The deepest mount that contains the path wins. Of several mounts on one folder, the last hides the others.
@@ -153,14 +161,17 @@ def _bsd_mounts(device: int) -> list[tuple[str, str]]:
 
 
 def is_device_name(name: str) -> bool:
+    """Return False, because only Windows reserves file names such as ``NUL``."""
     return False
 
 
 def has_record_lock(file: Path) -> bool:
+    """Old releases only: return whether another process has a POSIX lock on a file, as their workers do."""
     import fcntl
 
     with file.open("r+b") as opened:
         try:
+            # Test by taking the lock without waiting. Closing the file releases it.
             fcntl.lockf(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
             return True
@@ -180,6 +191,7 @@ def sync_folder(folder: Path) -> None:
 
 
 def finer_clock() -> None:
+    """Return None, because `time.time_ns` is precise enough here."""
     return None
 
 
@@ -195,6 +207,7 @@ def raise_descriptor_limit(wanted: int) -> None:
 
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     allowed = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
+    # Try the wanted limit first, and then the lower limit that macOS accepts.
     for limit in (allowed, min(allowed, _OPEN_MAX)):
         if soft == resource.RLIM_INFINITY or soft >= limit:
             return

@@ -6,6 +6,9 @@ terms for permissions are those of Windows:
 - A *SID* identifies a user or group, and is written like ``S-1-5-18``.
 - An *ACL* is a file's list of permissions. Each entry (*ACE*) has a SID and a bit mask of rights.
 - A *security descriptor* holds a file's owner and ACL. *SDDL* is its text form.
+
+To bind another function, add it to `_SIGNATURES_BY_LIBRARY`. Call it with `_call` if it returns zero on failure, and
+otherwise with `_function`. In a call, None is a null pointer, and ``byref(_DWORD())`` is an output that is not needed.
 """
 
 from __future__ import annotations
@@ -95,6 +98,7 @@ def _allocated() -> Iterator[c_void_p]:
 
 # ---------------------------------------------------------------------- time
 
+# Windows counts time in ticks of 100 ns since 1601.
 _NS_PER_TICK, _TICKS_BEFORE_1970 = 100, 116_444_736_000_000_000
 
 
@@ -136,6 +140,7 @@ def lock_byte(file: int, offset: int, *, is_shared: bool = False) -> bool:
 
 def unlock_byte(file: int, offset: int) -> None:
     """Release a lock taken by `lock_byte`."""
+    # The numbers are as in `lock_byte`.
     _call("UnlockFileEx", file, 0, 1, 0, byref(_Overlapped(offset=offset)))
 
 
@@ -149,6 +154,7 @@ def is_byte_locked(file: int, offset: int) -> bool:
 
 def hold_mutex(name: str) -> int:
     """Wait until this thread owns the named mutex, and return its handle. Windows releases it if the thread ends."""
+    # This opens the mutex if it exists. False leaves it unowned until the wait below.
     mutex: int = _call("CreateMutexW", None, False, name)
     if _function("WaitForSingleObject")(mutex, _INFINITE) == _WAIT_FAILED:
         raise _error(_windows_ctypes.get_last_error())
@@ -180,6 +186,7 @@ def user_name() -> str:
 @cache
 def own_sid(kind: int) -> str:
     """Return the SID of this process's user (for `TOKEN_USER`), or of the owner of its new files (`TOKEN_OWNER`)."""
+    # An access token is Windows' record of the account under which a process runs.
     token, information = _HANDLE(), (c_size_t * _TOKEN_POINTERS)()
     _call("OpenProcessToken", _function("GetCurrentProcess")(), _TOKEN_QUERY, byref(token))
     try:
@@ -196,6 +203,7 @@ def account_name(sid: str) -> str:
     name_size, domain_size = byref(_DWORD(len(name))), byref(_DWORD(len(domain)))
     with _allocated() as binary_sid:
         _call("ConvertStringSidToSidW", sid, byref(binary_sid))
+        # None means this machine. The last argument receives the kind of account.
         is_known = _function("LookupAccountSidW")(
             None, binary_sid, name, name_size, domain, domain_size, byref(c_int())
         )
@@ -341,6 +349,7 @@ def read_key(console: int) -> bytes | None:
     """Return the next UTF-16 code units that were typed, without waiting; None if there are none."""
     record = _KeyRecord()
     while _has_event(console):
+        # Take one event. `_VK_MENU` below is the Alt key.
         _call("ReadConsoleInputW", console, byref(record), 1, byref(_DWORD()))
         # A character that the keyboard lacks comes with the release of Alt, also when it is pasted.
         is_typed = record.type == _KEY_EVENT and (record.is_down or record.virtual_key == _VK_MENU)

@@ -1,7 +1,10 @@
 """Implements `System` for Windows. `interface.py` documents each function and constant.
 
-`win32.py` has the raw API calls, and explains SIDs (the ids of accounts) and SDDL (the text form of permissions). Some
-choices here are for Wine, under which this code is tested.
+The module itself is the implementation: callers reach it as `platform.system`. `posix.py` has the same functions, which
+is why some are trivial here.
+
+`win32.py` has the raw API calls. A *SID* is the id of an account or group, a *grant* is a SID with a bit mask of its
+rights, and *SDDL* is the text form of permissions. Some choices here are for Wine, under which this code is tested.
 """
 
 from __future__ import annotations
@@ -67,8 +70,10 @@ def user_name() -> str:
 
 
 def why_untrusted(place: Path) -> str | None:
+    """Return why another user may have written a file or folder; None if there is no reason to think so."""
     owner, grants = win32.security_of(place.resolve())
-    # What an elevated process creates belongs to the group of administrators, unless it names an owner as we do.
+    # `TOKEN_USER` is this process's user, and `TOKEN_OWNER` the default owner of its new files. They differ in an
+    # elevated process, whose files belong to the group of administrators unless it names an owner as we do.
     if owner not in (win32.own_sid(win32.TOKEN_USER), win32.own_sid(win32.TOKEN_OWNER)):
         return f"{place} belongs to {win32.account_name(owner)}"
     if any(_ALL_USERS.fullmatch(sid) and rights & _WRITE_RIGHTS for sid, rights in grants):
@@ -126,6 +131,7 @@ def share_like(original: Path, copy: Path) -> None:
 
 
 def protect_like(database: Path, companions: Sequence[Path]) -> None:
+    """If a database is private, make its `companions` private too: the files that SQLite creates beside it."""
     # The companions inherit their folder's permissions, and all users can write to a folder like C:\projects.
     if _other_sids_with_access(database):
         return
@@ -138,6 +144,7 @@ def protect_like(database: Path, companions: Sequence[Path]) -> None:
 
 
 def path_in_url(text: str) -> str:
+    """Return the path that the part of a URL after its scheme names."""
     without_empty_host = re.sub("^/{3,}", "/", text)  # two slashes begin the name of a share
     # "/C:/runs.db" becomes "C:/runs.db".
     return re.sub("^/+(?=[A-Za-z]:)", "", without_empty_host)
@@ -152,6 +159,7 @@ def is_device_name(name: str) -> bool:
 
 
 def has_record_lock(file: Path) -> bool:
+    """Return False, because Windows has no POSIX locks."""
     return False
 
 
@@ -163,6 +171,7 @@ def sync_folder(folder: Path) -> None:
 
 
 def finer_clock() -> Callable[[], int] | None:
+    """Return a more precise replacement for `time.time_ns`; None if that is precise enough to order events."""
     is_coarse = time.get_clock_info("time").resolution > _NEEDED_RESOLUTION_S  # 16 ms before Python 3.13
     return win32.time_ns if is_coarse else None
 
@@ -184,10 +193,12 @@ def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> 
     with ExitStack() as cleanup:
         cleanup.callback(win32.release_mutex, win32.hold_mutex(mutex_name))
         process = subprocess.Popen(command, env={**environment, _STOP_MUTEX_VARIABLE: mutex_name})
+        # The child has started, so keep the mutex. Calling this `close` releases it, which requests the stop.
         return Supervised(process, cleanup.pop_all().close)
 
 
 def listen_for_stop() -> None:
+    """In a child of `start_supervised`, start the thread that raises SIGTERM once the parent releases the mutex."""
     mutex_name = os.environ.pop(_STOP_MUTEX_VARIABLE)
 
     def wait_for_stop() -> None:
@@ -223,6 +234,7 @@ def quote(argument: str) -> str:
 
 
 async def read_input(descriptor: int) -> bytes:
+    """Read the next typed line, as UTF-8; empty at the end of input. The wait can be cancelled."""
     # Read key by key, with our own line editing. The console's line input cannot be cancelled, so text typed for a
     # question that has been withdrawn would answer the next question.
     console, line = win32.handle_of(descriptor), ""
@@ -251,6 +263,7 @@ async def _typed_characters(console: int) -> AsyncGenerator[str]:
 def _edit(line: str, key: str) -> str:
     """Apply a key to the line being typed, echo its effect, and return the new line."""
     if key == "\b" and line:
+        # Backspace: erase the last character, which takes two columns if it is wide, as in Chinese.
         columns = 2 if unicodedata.east_asian_width(line[-1]) in ("W", "F") else 1
         _echo("\b \b" * columns)
         return line[:-1]

@@ -2,6 +2,10 @@
 
 A token's secret has the form ``osp_<id>_<random part>``. The id is public and finds the row, which has only the hash of
 the whole secret. A token can be limited to some roles and workflows, and never allows more than its user currently may.
+
+Queries such as ``"find_token"`` are the names of SQL statements in the store. A change and its audit record are one
+transaction. The record names `acting`, the person for whom a server handles the request, or else the argument `by`. Its
+run is None, since no run is concerned.
 """
 
 from __future__ import annotations
@@ -30,7 +34,7 @@ _PREFIX = "osp"
 
 
 class Tokens:
-    """The ``tokens`` table."""
+    """The ``tokens`` table. `secret_ids` generates the random ids and secrets."""
 
     def __init__(self, database: Database, secret_ids: Ids) -> None:
         self._database, self._secret_ids = database, secret_ids
@@ -50,6 +54,7 @@ class Tokens:
         prefix, _, rest = secret.partition("_")
         token_id, _, _ = rest.partition("_")
         rows = await self._database.rows("find_token", token_id) if prefix == _PREFIX else []
+        # A row begins with three columns that only this check needs. The rest is what `_token_info` reads.
         stored_hash, user_roles, user_disabled_at, *columns = rows[0] if rows else ("", "[]", None)
         # Compare even if there is no such token, so that the response time reveals nothing.
         matches = hmac.compare_digest(stored_hash, hash_of(secret))
@@ -97,7 +102,7 @@ class Tokens:
         secret = f"{_PREFIX}_{token_id}_{self._secret_ids.secret()}"
         requested_roles = None if roles is None else check_roles(roles)
         workflow_names = None if workflows is None else sorted(set(workflows))
-        until = None if expires_at is None else from_datetime(expires_at)
+        expires_at_us = None if expires_at is None else from_datetime(expires_at)
         for name in workflow_names or ():
             check_name(name, "workflow name")
         if len(label) > limits.LABEL_VALUE_CHARACTERS or not label.isprintable():
@@ -108,9 +113,10 @@ class Tokens:
             granted = owner.roles if requested_roles is None else requested_roles
             if missing := [role for role in granted if role not in owner.roles]:
                 raise InvalidOptionError("roles", f"{owner.name} does not have the role {' or '.join(missing)}")
+            # `sees` says whether the user may use a workflow.
             if forbidden := [name for name in workflow_names or () if not owner.sees(name)]:
                 raise InvalidOptionError("workflows", f"{owner.name} cannot use the workflow {' or '.join(forbidden)}")
-            if until is not None and until <= transaction.now:
+            if expires_at_us is not None and expires_at_us <= transaction.now:
                 raise InvalidOptionError("expires_at", "must be in the future")
             workflows_json = None if workflow_names is None else encode(workflow_names)
             values = (
@@ -121,7 +127,7 @@ class Tokens:
                 encode(granted),
                 workflows_json,
                 transaction.now,
-                until,
+                expires_at_us,
             )
             transaction.execute("add_token", *values)
             detail = {
@@ -150,7 +156,8 @@ class Tokens:
             if token.revoked_at is not None:
                 return token
             transaction.execute("revoke_token", token_id, transaction.now)
-            # Any new value makes open streams check their credentials again.
+            # The server's live streams check their credentials again when this setting changes. Any random text would
+            # do as the new value.
             transaction.execute("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
             transaction.audit("token.revoke", acting.get(), None, {"token": token_id, "user": token.user}, by=by)
             return _load_token(transaction, token_id)

@@ -5,7 +5,11 @@ user to those. Users are disabled, not deleted.
 
 A user's *key* is the number of the row, and the *identity* is the name with case and Unicode form normalized. The
 *account* is the address with which the user signs in through single sign-on (`sso.py`). An *answer link* lets the user
-answer one request without signing in (`links.py`).
+answer one request without signing in, and a *sign-in link* signs the user in once (`links.py`).
+
+Queries such as ``"find_user"`` are the names of SQL statements in the store. A change and its audit record are one
+transaction. The record names `acting`, the person for whom a server handles the request, or else the argument `by`. Its
+run is None, since no run is concerned.
 """
 
 from __future__ import annotations
@@ -35,7 +39,7 @@ _SHOWN_CHARACTERS = 40  # of a rejected value, in an error
 
 
 class Users:
-    """The ``users`` table."""
+    """The ``users`` table. `secret_ids` generates the random values of `RIGHTS_VERSION`."""
 
     def __init__(self, database: Database, secret_ids: Ids) -> None:
         self._database, self._secret_ids = database, secret_ids
@@ -165,6 +169,8 @@ class Users:
                 detail |= {"workflows": allowed_workflows or "all", "workflowsBefore": user.workflows or "all"}
             if account is not None:
                 _reserve_account(transaction, key, account)
+                # Keep the old address as a former address, and redirect its notifications. The user can no longer
+                # answer requests that name a former address.
                 retire_address(transaction, user, identity(account), keeps_rights=False)
                 detail["account"] = account
                 if user.account:
@@ -189,6 +195,7 @@ class Users:
             users = map(user_of_row, transaction.rows("all_users"))
             if keep_an_admin and not any(map(_can_manage_users, users)):
                 raise InvalidOptionError("user", f"{user.name} is the only admin; make another user an admin first")
+            # Any random text would do as the new value.
             transaction.execute("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
             transaction.audit("user.change", acting.get(), None, detail, by=by)
             return load_user(transaction, key)
@@ -209,6 +216,7 @@ class Users:
         def change(transaction: Transaction) -> UserInfo:
             key, user = find_user(transaction.rows, name)
             if ends_at is None:
+                # Clear the deputy and the end of the absence.
                 transaction.execute("set_away", key, None, None)
                 transaction.audit("user.back", acting.get(), None, {"user": user.name}, by=by)
                 return load_user(transaction, key)
@@ -219,6 +227,7 @@ class Users:
                 raise InvalidOptionError("deputy", "must be another person")
             check_can_answer(user, "user")  # a deputy must not give an answer that the user could not give
             check_can_answer(deputy_user, "deputy")
+            # The deputy must be allowed to use at least one of the user's workflows.
             if user.workflows is not None and not any(map(deputy_user.sees, user.workflows)):
                 raise InvalidOptionError("deputy", f"{deputy_user.name} cannot use any workflow of {user.name}")
             transaction.execute("set_away", key, deputy_user.name, ends_at)
@@ -258,7 +267,10 @@ def load_user(transaction: Transaction, key: int) -> UserInfo:
 
 
 def enabled_user(fetch: Query, key: int) -> UserInfo | None:
-    """Return the user with this key; None if there is none, or the user is disabled."""
+    """Return the user with this key; None if there is none, or the user is disabled.
+
+    `fetch` runs a named query, as `Transaction.rows` does.
+    """
     return next((user for user in map(user_of_row, fetch("user_by_key", key)) if not user.disabled), None)
 
 
@@ -352,6 +364,7 @@ def check_user_name(name: str) -> str:
     Raises:
         InvalidNameError: the name is invalid.
     """
+    # In a list of approvers, a name that begins with "@" means a group.
     check_not_group(name)
     user_identity = check_person(name)
     if not name.isprintable() or name != name.strip() or has_invisible(name):
