@@ -9,7 +9,7 @@ There are two cases in which the two differ:
 Either way, a translation keeps the distance from the present: "in one hour" stays in one hour. In all other cases,
 times are unchanged. An *instant* is an integer of microseconds since 1970, and a *moment* is a datetime.
 
-Each function tests for the two cases with `_ahead_of_application` (the fixture) and `frozen_now` (a frozen time). Each
+The functions test for the two cases with `_ahead_of_application` (the fixture) and `frozen_now` (a frozen time). Each
 returns None if its case does not apply. The "real" in `real_instant` and `real_bound` means "on the engine's clock",
 even if that is virtual.
 """

@@ -25,7 +25,7 @@ def retry_after_us(headers: Mapping[str, Any], now: int) -> int | None:
 
     The header holds either seconds or a date. A date is measured from the response's own ``Date`` header if there is
     one, so the server's clock need not agree with ours. A date in the past gives 0. ``Retry-After-Ms``, which is not
-    standard, takes precedence because it is more precise.
+    standard, takes precedence.
     """
     value_by_name = {str(name).lower(): str(value).strip() for name, value in headers.items()}
     for name, unit_us in (("retry-after-ms", 1_000), ("retry-after", US_PER_S)):  # model providers send the first
