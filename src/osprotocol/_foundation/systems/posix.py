@@ -2,6 +2,7 @@
 
 The module itself is the implementation: callers reach it as `platform.system`. `windows.py` has the same functions,
 which is why some are trivial here.
+
 This file must be importable on Windows too, so modules that Windows lacks are imported inside functions, as are those
 that are slow to load.
 """
