@@ -121,6 +121,7 @@ class BarDisplay(Display):
                     self._draw()
 
     def _draw(self) -> None:
+        """Draw the bar, or erase it while a debugger is stopped. The caller holds the lock."""
         if debugger.is_stopped():
             self._status_line.set("")
             return

@@ -36,7 +36,7 @@ def _answers_to(request: Request) -> tuple[str, str | None]:
         # The voter must be named if only certain people may answer, or if several must.
         by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
         return f"approve {request.id}{by}", f"or: reject {request.id}{by}"
-    # An interrupt is an input that an agent's graph asks for. Approve and reject answer it with True and False, and an
+    # An interrupt is an input that also accepts a vote. Approve and reject answer it with True and False, and an
     # untyped one accepts any other value too.
     if is_interrupt(request):
         by = " --by NAME" if request.approvers else ""

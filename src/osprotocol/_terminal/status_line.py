@@ -149,7 +149,7 @@ class StatusLine:
 
 
 def _is_ended_step(borrower: object) -> bool:
-    """Return whether a borrower is a step whose try has ended. That sets `CurrentStep._is_over`."""
+    """Return whether a borrower is a step that has ended. Other borrowers lack the attribute."""
     return getattr(borrower, "_is_over", False)
 
 

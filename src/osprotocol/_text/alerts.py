@@ -130,7 +130,10 @@ class Alerts:
         """The failures whose alerts are waiting for `_GRACE_S` to pass."""
 
     def await_result(self, run_id: str) -> None:
-        """Record that a caller in this process awaits a run's result, and so will see its failure."""
+        """Record that a caller in this process awaits a run's result, and so will see its failure.
+
+        This does not wait. It only lowers the level of the failure's alert to INFO.
+        """
         self._awaited[run_id] = None
         _evict_oldest(self._awaited)
 

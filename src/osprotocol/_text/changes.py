@@ -34,7 +34,7 @@ Path = tuple[str | int, ...]
 
 
 class FieldChange(NamedTuple):
-    """One changed field. The texts are short and have no secrets, but may have invisible characters."""
+    """One changed field: its label, and two short texts without secrets, which may have invisible characters."""
 
     field: str
     old: str

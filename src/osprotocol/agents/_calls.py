@@ -157,7 +157,7 @@ class CallRecord:
                 step.use_keys(lambda: key if is_original else f"{key}:{digest}")
             elif is_original:
                 # Old releases only: a later try finds no key if 0.3.0 made the earlier ones, each with its own key.
-                # `may_have_own_approval` reads this field, and `store_key` saves it.
+                # `store_key` also saves ``asked_tries``, for `may_have_own_approval`.
                 self.fields["asked_tries"] = self._try_counts.total()
                 self.store_key(step.idempotency_key)
 

@@ -172,8 +172,8 @@ def _is_due(alert: Alert | None, incident: Incident, now: int) -> bool:
     """Return whether an alert is pending, and its incident is serious and old enough for a notification."""
     if alert is None or alert.state is not AlertState.PENDING or incident.severity == "info":
         return False
-    # Each failed or stopped run has a notification of its own, unless the run has been deleted.
-    # `deleted` is the number of the incident's runs that are no longer stored.
+    # Each failed or stopped run has a notification of its own, unless the run has been deleted. `deleted` counts such
+    # runs.
     is_notified_by_run = incident.kind in ("failed", "stopped") and not incident.deleted
     return not is_notified_by_run and _has_lasted(incident, alert, now)
 

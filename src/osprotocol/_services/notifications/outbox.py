@@ -350,6 +350,7 @@ class _DigestBuilder:
         self._add_settlement(row, is_sent=is_sent)
 
     def _add_result(self, row: _DueRow) -> None:
+        """Add a result, unless its request is open again or the owner may not see the workflow."""
         request = row.request
         # A closed request may have been opened again.
         has_ended = row.request_key == NO_REQUEST or (request is not None and not request.is_open)

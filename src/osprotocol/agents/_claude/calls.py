@@ -6,8 +6,8 @@ hook, which commits the call's `CallRecord`. `session.py` first calls `ProcessCa
 calls the hooks `after_call` and `after_batch`.
 
 A call is *open* while the transcript has no result for it. A hook can *defer* a call, which ends the process; the next
-process *resumes* that call before it asks the model. A call is *checked* once Claude has asked our PreToolUse hook about
-it, and *waiting* while that hook has deferred it and it has no result. A *turn* is one call of `run_claude`.
+process *resumes* that call before it asks the model. A call is *checked* once Claude has asked our PreToolUse hook
+about it, and *waiting* while that hook has deferred it and it has no result. A *turn* is one call of `run_claude`.
 
 A `TranscriptCall` (`transcript.py`) is a call as the conversation shows it. Its `record` has these fields:
 

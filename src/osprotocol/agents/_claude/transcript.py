@@ -359,9 +359,9 @@ class SessionTranscript(SessionStore):
         home, entries = await self._read_home(), self.files[MAIN_FILE]
         our_uuids = _uuids(entries)
         leading_entries = list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))
-        # `leading_entries` are those of the home that precede all of ours.
         if _uuids(leading_entries):
-            # Claude resumed the session by its title or path, so `open` could not read its beginning.
+            # The home has messages before all of ours: Claude resumed the session by its title or path, so `open` could
+            # not read its beginning.
             entries = leading_entries + entries
         missing = _missing_in(home, entries)
         if self._user_store is not None:
