@@ -204,9 +204,9 @@ def _new_loop() -> asyncio.AbstractEventLoop:
 class BackgroundLoop:
     """An event loop in a real thread that does not keep the process alive, and the clients on that loop.
 
-    Only that thread uses the clients. `client` and `clear_when_freed` must be called on the loop, and the other public
-    methods from other threads. A client is first in `_shared_by_target` and `_unclosed`, only in `_unclosed` once it is
-    replaced, and has a task in `_closing` once its last call has ended.
+    Only that thread uses the clients, except for the starts in `direct.py`. `client` and `clear_when_freed` must be
+    called on the loop, and the other public methods from other threads. A client is first in `_shared_by_target` and
+    `_unclosed`, only in `_unclosed` once it is replaced, and has a task in `_closing` once its last call has ended.
 
     Attributes:
         loop: the event loop.

@@ -2,7 +2,7 @@
 
 The blocking client executes each call as a task on an event loop in another thread. Some of the caller's objects, such
 as a database connection, must be used in the caller's thread. `_blocking/call.py` implements `BlockedThread` and sets
-`current_caller`; `_postgres/caller/kinds.py` uses it.
+`current_caller`; `_postgres/caller/kinds.py` and `_blocking/handles.py` use it.
 """
 
 from __future__ import annotations

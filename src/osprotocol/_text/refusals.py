@@ -1,7 +1,8 @@
 """Detects a typed answer that means "no", in several languages.
 
 LangGraph code often tests an answer with ``if interrupt(...)``. Any non-empty text is true there, so typing "no" would
-approve. The CLI, the console and the tools for agents use `sounds_like_no` to warn, or to ask what the person means.
+approve. The CLI, the console and the engine use `sounds_like_no` to warn, or to ask what the person means. The MCP tool
+`answer` uses it to choose between a `decision` and a `value`, if a model sends both.
 """
 
 from __future__ import annotations
@@ -27,6 +28,6 @@ TEXT_IS_TRUE = "any text counts as true in 'if interrupt(...)'"
 def sounds_like_no(answer: object) -> bool:
     """Return whether an answer is a text whose first or second word is a refusal.
 
-    This is a guess: "no problem" matches too. Use it only to ask or warn, never to decide.
+    This is a guess: "no problem" matches too. It must never turn an answer into a decision by itself.
     """
     return isinstance(answer, str) and _REFUSAL.match(answer[:_MAX_SCANNED_CHARACTERS]) is not None

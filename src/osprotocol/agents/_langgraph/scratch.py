@@ -53,7 +53,8 @@ def _copy_containers(value: Any, depth: int = 3) -> Any:
 class ScratchSaver(TemporarySaver):
     """Keeps the checkpoint at which one call of a graph has stopped.
 
-    The call continues only from its newest checkpoint, so the data of earlier ones is dropped to save memory.
+    The call continues only from its newest checkpoint, so the values of earlier ones are dropped to save memory. Their
+    records and the writes of delta channels stay. `checkpoints.py` explains LangGraph's terms.
 
     Args:
         copy: copies a value when it is saved or loaded.

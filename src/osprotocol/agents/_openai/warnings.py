@@ -28,7 +28,7 @@ _WATCHED_MODULES = (*_RUNNER_MODULES, "agents.run_internal.run_cancellation")
 def _on_library_task(module: str) -> None:
     """Warn if the SDK's runner has created a task outside `run_agent`. `module` is the creator's module."""
     # The runner creates tasks in every turn. Ignore the SDK's other modules: sessions, MCP servers and the closing of
-    # providers create tasks too, but call no model. `scope` is set only within `run_agent`.
+    # providers create tasks too, but call no model. `scope_variable` is set only within `run_agent`.
     if module in _WATCHED_MODULES and scope_variable.get() is None:
         warn(NOT_DURABLE)
 

@@ -80,7 +80,7 @@ def _write_payload(heading: str, payload: Any) -> None:
     """Print a payload under a heading: with tables if it contains lists of objects, and otherwise as JSON or text."""
     readable = with_documents_described(payload)
     if has_records(readable):
-        # `Exact` turns off the masking of passwords in URLs, because an approver must see the real values.
+        # `Exact` turns off the masking of passwords in URLs. `pretty`, below, masks them.
         write(Exact("\n".join([heading, *lines_with_tables(readable, width_of(sys.stdout))])))
     else:
         write(f"{heading}\n{pretty(payload)}")

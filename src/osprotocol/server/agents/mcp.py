@@ -282,7 +282,8 @@ class _McpHandlers:
           and repeat with its responses.
         - Otherwise return a task, or the run's state if the client does not support tasks.
 
-        A request that has a response is not asked again, even if it is still open because the user dismissed it.
+        Within one tool call, a request that has a response is not asked again, even if it is still open because the
+        user dismissed it.
         """
         capabilities = declared(ctx)
         # A client with tasks can poll, so its call need not wait long.

@@ -86,7 +86,8 @@ class ActionPreviews:
                     return PreviewOutcome(obstacles=dict.fromkeys(commands, "it was deleted"), unchecked=[])
                 return self._preview_commands(preview, run, commands, actor)
 
-            # This works like a loop over the runs, but their queries share round trips to the database.
+            # The queries of all runs share round trips to the database. For that, `read_all` may interrupt and restart
+            # `preview_run`, which must therefore change nothing before its last query.
             return reader.read_all(preview_run, run_ids)
 
         outcomes = await self._engine.readers.read(read)

@@ -1,6 +1,7 @@
 """The operator's ``--outgoing-proxy`` setting, and the rule for which URLs go through that proxy.
 
-The server's calls to other systems, such as webhooks, Slack and single sign-on, each ask `proxy_for`.
+The server's calls to other systems, such as webhooks, Slack and single sign-on, each ask `proxy_for`. `http.py` assumes
+that the proxy itself is reached over plain HTTP.
 """
 
 from __future__ import annotations

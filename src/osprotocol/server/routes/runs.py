@@ -5,8 +5,8 @@ what the caller may see. Its ``get`` also resolves an abbreviated run id, and re
 state. A route's docstring is its description in the OpenAPI document.
 
 Writes with a body go through `execute_once` in `http/responses.py`. It calls its first function at most once per
-Idempotency-Key. If the response was lost or too large to store, a repeated request calls the second function, with the
-id of the affected run, to rebuild it.
+Idempotency-Key, with the principal as the actor of the audit log. If the response was lost or too large to store, a
+repeated request calls the second function, with the id of the affected run, to rebuild it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The settings for *reach*: the addresses at which a user or group gets notifications.
 
-Users add, remove and test their own addresses, and admins those of any *owner* (a user or a group). The list is a
-section of the settings page, and has a page of its own for errors and test results.
+Users add, remove and test their own addresses, and admins those of any *owner* (a user, a group, or ``*``). The list is
+a section of the settings page, and has a page of its own for errors and test results.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _MINUTE_MS = 60 * US_PER_S // US_PER_MS
 
 
 async def reach_variables(request: Request, state: ScopedState) -> dict[str, Any]:
-    """Return the variables of the template `_read_reach.html`: the user's own addresses, or everybody's for an admin.
+    """Return the variables of the template `_reach.html`: the user's own addresses, or everybody's for an admin.
 
     ``keeps_reach`` says whether the user is such an admin. ``sent`` has the values that prefill the form.
     """
