@@ -372,6 +372,14 @@ def test_what_failed_for_one_reason_is_retried(osp: Osp) -> None:
     assert osp("list", "--ended-since", "soon").code == 2
 
 
+def test_the_command_that_failures_suggests_retries_only_the_runs_with_the_label(osp):
+    for team in ("red", "blue"):
+        osp("run", "flow.py:echo", "boom", "--label", f"team={team}")
+    command = osp("failures", "--label", "team=red").err.strip().partition(": osp ")[2].split()
+    osp(*command)
+    assert [osp("failures", "--label", f"team={team}").out != "" for team in ("red", "blue")] == [False, True]
+
+
 def test_a_fork_keeps_what_came_before(osp: Osp, waiting: str) -> None:
     """`--after` names a completed step; what is none is a usage error."""
     new = osp("fork", waiting, "--after", "write_draft", "--json").json

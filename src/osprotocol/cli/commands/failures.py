@@ -41,6 +41,7 @@ async def failures(
     if report.items and not session.json:
         first_failure = report.items[0]
         retry_command = f"osp retry --failure {first_failure.id} --ended-since {system.quote(clean(since))}"
+        retry_command += "".join(f" --label {system.quote(clean(pair))}" for pair in label or ())
         # Warn about what a retry executes again before suggesting one.
         say(_consequences.RETRY)
         say(f"{report.runs} runs failed; to retry the {first_failure.runs} of the first line: {retry_command}")
