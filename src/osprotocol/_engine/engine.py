@@ -12,6 +12,7 @@ import asyncio
 import contextlib
 import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -416,6 +417,8 @@ class EmbeddedEngine:
                     creations.report_start(self.writer, start)
             store_starts = partial(accept_many, workflow=workflow, starts=starts, actor=actor)
             ids += await self.writer.execute(store_starts, force_sync=True, is_pure=True)
+            # The Idempotency-Key of a request is good for one commit, so only the first batch carries it.
+            actor = actor and replace(actor, reply_key=None)
         return ids
 
     async def take_over(

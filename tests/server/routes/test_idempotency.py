@@ -6,7 +6,9 @@ import asyncio
 
 import pytest
 
+from osprotocol._engine import engine
 from osprotocol._foundation import limits
+from osprotocol.errors import StoreError
 from osprotocol.server.http import responses
 from osprotocol.server.http.responses import MAX_STORED_BYTES
 from tests.server.routes.samples import API, call, started
@@ -176,3 +178,67 @@ async def test_many_are_not_changed_again_when_the_answer_was_too_large(monkeypa
         assert (answer.status_code, answer.json()["code"]) == (409, "duplicate-request")
         assert "was already used" in answer.json()["detail"]
         assert (await made.client.get(later)).status == "awaiting"
+
+
+@pytest.fixture
+def many(monkeypatch):
+    """Return the body of a request whose five starts take three commits."""
+    monkeypatch.setattr(engine, "_STARTS_PER_COMMIT", 2)
+    return {"workflow": "api-ask", "inputs": list("abcde")}
+
+
+async def interrupt_after_first_commit(made, monkeypatch, body):
+    def accept_first_batch(transaction, *, starts, **arguments):
+        if '"a"' not in starts[0].input:
+            raise StoreError("the disk has gone")
+        return accept_many(transaction, starts=starts, **arguments)
+
+    accept_many = engine.accept_many
+    with monkeypatch.context() as patch:
+        patch.setattr(engine, "accept_many", accept_first_batch)
+        await call(made, "operator", "POST", "/runs/many", json=body, key="k")
+    assert await runs(made) == 2
+
+
+async def test_starts_that_take_several_commits_are_made_once(many):
+    async with world() as made:
+        first = await call(made, "operator", "POST", "/runs/many", json=many, key="k")
+        second = await call(made, "operator", "POST", "/runs/many", json=many, key="k")
+        assert "idempotency-replayed" not in first.headers
+        assert second.json() == first.json()
+        assert await runs(made) == 5
+
+
+async def test_many_are_not_started_again_when_the_answer_was_too_large(many, monkeypatch):
+    monkeypatch.setattr(responses, "MAX_STORED_BYTES", 10)
+    async with world() as made:
+        await call(made, "operator", "POST", "/runs/many", json=many, key="k")
+        again = await call(made, "operator", "POST", "/runs/many", json=many, key="k")
+        assert (again.status_code, again.json()["code"]) == (409, "duplicate-request")
+        assert await runs(made) == 5
+
+
+async def test_interrupted_starts_without_keys_of_their_own_are_not_repeated(many, monkeypatch):
+    async with world() as made:
+        await interrupt_after_first_commit(made, monkeypatch, many)
+        again = await call(made, "operator", "POST", "/runs/many", json=many, key="k")
+        assert "some or all of these runs" in again.json()["detail"]
+        assert await runs(made) == 2
+
+
+async def test_interrupted_starts_with_keys_of_their_own_are_completed(many, monkeypatch):
+    body = many | {"options": {"idempotencyKey": "import"}}
+    async with world() as made:
+        await interrupt_after_first_commit(made, monkeypatch, body)
+        again = await call(made, "operator", "POST", "/runs/many", json=body, key="k")
+        assert len(set(again.json()["runIds"])) == await runs(made) == 5
+
+
+async def test_what_a_repeated_request_completes_is_done_by_its_caller(many, monkeypatch):
+    """Otherwise `four_eyes` would let the caller approve those runs."""
+    body = many | {"options": {"idempotencyKey": "import"}}
+    async with world() as made:
+        await interrupt_after_first_commit(made, monkeypatch, body)
+        await call(made, "operator", "POST", "/runs/many", json=body, key="k")
+        await made.client.clock.settle()
+        assert [request.started_by for request in (await made.client.requests()).items] == [("operator",)] * 5

@@ -265,7 +265,8 @@ async def execute_once(
         if stored.digest != digest:
             raise DuplicateRequestError(call.key, "was already used for another request")
         if stored.status is None or stored.body is None:
-            response = await rebuild(stored.run)
+            with acting_as(state.principal):  # some rebuilds complete an interrupted change
+                response = await rebuild(stored.run)
             await _store_response(state, scoped_key, digest, response)
         else:
             response = _stored_response(stored.status, stored.body, call.target)

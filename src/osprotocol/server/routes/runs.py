@@ -131,7 +131,10 @@ async def start_many_runs(
     principal: Annotated[Principal, allow(Permission.START)],
     call: Annotated[WriteRequest[StartManyBody], json_body(StartManyBody)],
 ) -> Response:
-    """Start one run for each input. All inputs are checked first. You can repeat an interrupted request."""
+    """Start one run for each input. All inputs are checked first.
+
+    With ``options.idempotencyKey``, a repetition of an interrupted request starts the runs that are missing.
+    """
     body = call.body
     workflow = find_startable(state, body.workflow)
     inputs_json = [workflow.parameters.dump_given(run_input) for run_input in body.inputs]
@@ -140,8 +143,15 @@ async def start_many_runs(
         run_ids = await state.engine.start_many(workflow, inputs_json, body.options, body.first)
         return reply(RunIds(run_ids=tuple(run_ids)))
 
+    async def rebuild(_: str | None) -> Response:
+        # Only a key of its own shows whether a run has been started already.
+        if body.options is None or body.options.idempotency_key is None:
+            problem = "has already started some or all of these runs, but the response was not stored"
+            raise e.DuplicateRequestError(call.key or "", problem)
+        return await execute()
+
     with _as_calling_run(request):
-        return await execute_once(state, call, execute, rebuild=lambda _: execute())
+        return await execute_once(state, call, execute, rebuild)
 
 
 def find_startable(state: ScopedState, name: str) -> Workflow[..., Any]:
