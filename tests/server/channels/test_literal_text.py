@@ -36,6 +36,8 @@ PARTS = [ENCODED, "=?utf-8?b?DQpCY2M6IHg=?=", "=?", "?=", "\r\n", "\n", "\x85", 
 
 @given(st.lists(st.sampled_from([*PARTS, "a b", "😀" * 20]), min_size=1, max_size=6).map("".join), st.booleans())
 @example(f"Pay {ENCODED}", False)
+@example("x" * 69, False)
+@example("x" * 70, False)
 def test_a_subject_is_read_as_it_was_written_and_adds_no_header(subject: str, is_reply: bool) -> None:
     mail = MailSender(settings(SMTP))
     message, plain = (mail.message("ann@example.org", letter(one, is_reply=is_reply)) for one in (subject, "Pay?"))

@@ -36,6 +36,8 @@ _TIMEOUT_S: Final = 15.0
 _URL_ADVICE: Final = "use smtps://USER:PASSWORD@HOST?from=ADDRESS"
 _POLICY: Final = policy.default.clone(refold_source="none")
 """Leaves raw headers as they are, so that the subject from `_encode_subject` is not decoded and folded again."""
+_MAX_FIRST_WORD_CHARACTERS: Final = 78 - len("Subject: ")
+"""The room in the first line of the Subject header."""
 _RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
 """Matches a single address, without a display name or an encoded word (``=?utf-8?...?=``, RFC 2047)."""
 _MAX_REPLY_CHARACTERS: Final = 200
@@ -269,7 +271,9 @@ def _encode_subject(subject: str) -> str:
     Assigning the subject to an `EmailMessage` is not safe: it would decode anything that looks like an encoded word,
     and write out the line breaks that are hidden in it.
     """
-    is_plain = subject.isascii() and subject.isprintable() and "=?" not in subject
+    # Plain text is folded only at spaces. A fold before the first word would be read as a leading space.
+    is_foldable = len(subject.partition(" ")[0]) <= _MAX_FIRST_WORD_CHARACTERS
+    is_plain = is_foldable and subject.isascii() and subject.isprintable() and "=?" not in subject
     return Header(subject, "us-ascii" if is_plain else "utf-8", header_name="Subject").encode()
 
 
