@@ -1,4 +1,8 @@
-"""One server for all tests of a process, started with the first that needs it, and empty databases on it."""
+"""One server for all tests of a process, started with the first that needs it, and empty databases on it.
+
+Other folders import `server` from here, also without psycopg, and while the last release's scenarios stand in for
+today's. So the fixtures import the driver and the harness themselves.
+"""
 
 import os
 from collections import defaultdict
@@ -6,9 +10,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from osprotocol._postgres.changes import heartbeat, listener
-from osprotocol._postgres.connections.pipeline import Pipeline
-from tests.postgres.harness import empty_databases
 from tests.postgres.server import Server, find_binaries
 
 # Read before the tests' own environment, which has no variables of ours.
@@ -45,6 +46,8 @@ def standby(primary: Server) -> Iterator[Server]:
 
 @pytest.fixture(scope="module")
 def database(server):
+    from tests.postgres.harness import empty_databases
+
     return empty_databases(server.url)
 
 
@@ -57,6 +60,8 @@ def url(database):
 @pytest.fixture
 def trips(monkeypatch):
     """For each application name, the statements of each round trip."""
+    from osprotocol._postgres.connections.pipeline import Pipeline
+
     sent, exchange = defaultdict(list), Pipeline.exchange
 
     def noted(self, statements):
@@ -71,6 +76,8 @@ def trips(monkeypatch):
 @pytest.fixture
 def only_when_told(monkeypatch):
     """Nothing is sent because time passes."""
+    from osprotocol._postgres.changes import heartbeat, listener
+
     for module, name in (
         (listener, "HEARTBEAT_INTERVAL_S"),
         (listener, "_CHECK_EVERY_S"),
