@@ -108,7 +108,7 @@ async def test_events_that_come_together_are_one_question() -> None:
 
     async with site() as s, defined(many) as workflow:
         execution = await s.client.create_run(workflow).start()
-        calls = s.client._engine.calls  # type: ignore[attr-defined]
+        calls = s.client._engine.transport  # type: ignore[attr-defined]
         before = calls.finished_count
         assert await execution.result == 7
         assert execution.progress.current == 1_000
@@ -208,8 +208,8 @@ async def test_a_server_that_is_gone_is_told_once(
         engine = s.client._engine
         await s.served.close()
         engine.watches.refresh(execution.id)  # type: ignore[attr-defined]
-        before = engine.calls.finished_count  # type: ignore[attr-defined]
-        await until(lambda: engine.calls.finished_count > before + 5)  # type: ignore[attr-defined]
+        before = engine.transport.finished_count  # type: ignore[attr-defined]
+        await until(lambda: engine.transport.finished_count > before + 5)  # type: ignore[attr-defined]
     assert sum("cannot read run" in record.message for record in caplog.records) == 1
 
 
@@ -224,7 +224,7 @@ async def test_a_reader_of_events_outlasts_a_server_that_is_long_gone(monkeypatc
         further = asyncio.ensure_future(anext(events))
         await asyncio.sleep(0)
         await s.served.close()
-        await until(lambda: s.client._engine.calls.in_flight_count == 0)  # type: ignore[attr-defined]
+        await until(lambda: s.client._engine.transport.in_flight_count == 0)  # type: ignore[attr-defined]
         await (await s.backend.get(execution.id)).approve(by="bo")
         await s.serve_again()
         assert (await further).cursor == seen[-1] + 1

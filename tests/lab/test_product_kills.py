@@ -152,7 +152,7 @@ async def test_a_connection_that_comes_while_a_server_stops(
         await shutdown(self, sockets)
 
     monkeypatch.setattr(serve._UvicornServer, "shutdown", shutdown_later)
-    monkeypatch.setattr(serve, "_CLOSE_GRACE_S", 3_600)  # a test that waits for it does not end
+    monkeypatch.setattr(serve, "_GRACE_S", 3_600)  # a test that waits for it does not end
     async with connect(tmp_path / "runs.db", worker=False) as client:
         services = Services(client._engine.database)  # type: ignore[attr-defined]
         async with serve.serving(client, services, ServerSettings(port=0)) as settings:

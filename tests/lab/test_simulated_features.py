@@ -3,6 +3,7 @@
 import inspect
 from collections.abc import Callable
 from dataclasses import fields
+from itertools import takewhile
 from typing import Any, get_args, get_overloads
 
 from osprotocol import (
@@ -53,7 +54,8 @@ def _options(owner: str, function: Callable[..., Any]) -> set[str]:
 def _methods(owner: str, kind: type) -> dict[str, Callable[..., Any]]:
     return {
         f"{owner}.{name}": member
-        for name, member in vars(kind).items()
+        for base in takewhile(lambda base: base is not Workflow, kind.__mro__)  # a task's starts are a workflow's
+        for name, member in vars(base).items()
         if inspect.isfunction(member) and not name.startswith("_") and name not in _READS.get(owner, "").split()
         if "_compat" not in member.__module__  # an old name of another method
     }

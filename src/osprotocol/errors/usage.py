@@ -387,7 +387,7 @@ class MissingExtraError(UsageError, ImportError):
 
     Attributes:
         what: the feature that was used.
-        extra: the name of the extra to install, as in ``osprotocol[EXTRA]``.
+        extra: the name of the extra to install, such as ``server``.
         module: the module that could not be imported.
     """
 
