@@ -10,6 +10,7 @@ others are crossings: they draw from every feature, and count which pairs of the
 
 from __future__ import annotations
 
+import asyncio
 import gc
 from collections import Counter
 from collections.abc import Callable
@@ -70,6 +71,9 @@ def play(story: Story | Crossing, tally: Tally) -> None:
         tally.count("commits", world.commits)
         tally.count("deaths", world.deaths)
         tally.marks.update(world.reached)
+        # Closing a dead worker's coroutines may create a future. In a process that has had no loop yet, asyncio would
+        # create one for it, which nobody closes.
+        asyncio.set_event_loop(None)
         story.end()
         gc.enable()
 
