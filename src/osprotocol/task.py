@@ -74,14 +74,15 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         options = StepOptions(name) if inner_step is None else inner_step.options
         # False only for ``keep=0``, with which a run is deleted when it ends.
         is_kept = parse_duration_ms(settings.get("keep"), f"{name}.keep") != 0
-        step_wrapper = mark_step(function, replace(options, **step_options), is_kept)
+        # Keep this variable's name. The stored digest of a task whose function is a closure covers it.
+        step = mark_step(function, replace(options, **step_options), is_kept)
 
         # Take the name and signature of the user's function, but not its attributes, such as `__osp_step__`.
         @functools.wraps(function, updated=())
         async def run_step(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:
-            return await ctx.step(step_wrapper, *args, **kwargs)
+            return await ctx.step(step, *args, **kwargs)
 
-        self._step: StepDefinition = step_wrapper.__osp_step__
+        self._step: StepDefinition = step.__osp_step__
         self._is_task = True
         self._pool = "processes" if self._step.options.process else None if self._step.is_async else "threads"
         super().__init__(run_step, name=name, **settings)
