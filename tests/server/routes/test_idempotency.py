@@ -223,6 +223,7 @@ async def test_interrupted_starts_without_keys_of_their_own_are_not_repeated(man
         await interrupt_after_first_commit(made, monkeypatch, many)
         again = await call(made, "operator", "POST", "/runs/many", json=many, key="k")
         assert "some or all of these runs" in again.json()["detail"]
+        assert "send only the inputs that are missing" in again.json()["detail"]
         assert await runs(made) == 2
 
 

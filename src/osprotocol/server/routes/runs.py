@@ -146,7 +146,10 @@ async def start_many_runs(
     async def rebuild(_: str | None) -> Response:
         # Only a key of its own shows whether a run has been started already.
         if body.options is None or body.options.idempotency_key is None:
-            problem = "has already started some or all of these runs, but the response was not stored"
+            problem = (
+                "has already started some or all of these runs, but the response was not stored. "
+                "List the runs, and send only the inputs that are missing"
+            )
             raise e.DuplicateRequestError(call.key or "", problem)
         return await execute()
 
