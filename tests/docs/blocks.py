@@ -12,7 +12,8 @@ from tests.patience import PATIENCE_S
 
 DOCUMENTS = documents()
 FENCE = re.compile(
-    r"(?:^<!-- (?P<mark>[^\n]*?) -->\n+)?^```(?P<language>\w*)\n(?P<code>.*?)^```$", re.MULTILINE | re.DOTALL
+    r"(?:^<!-- id: (?P<id>[\w-]+) -->\n)?(?:^<!-- (?P<mark>[^\n]*?) -->\n+)?^```(?P<language>\w*)\n(?P<code>.*?)^```$",
+    re.MULTILINE | re.DOTALL,
 )
 HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 
@@ -26,6 +27,7 @@ class Block:
     language: str
     mark: str
     code: str
+    id: str = ""
     heading: str = ""
     prints: list[str] = field(default_factory=list)
     files: dict[str, str] = field(default_factory=dict)
@@ -54,6 +56,7 @@ def blocks_of(path: Path) -> list[Block]:
         if block.mark.startswith("file: "):
             files[block.mark.removeprefix("file: ")] = block.code
         block.files = dict(files)
+        block.id = match["id"] or ""
         block.heading = headings[-1]
         found.append(block)
     return found

@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -99,3 +100,8 @@ def test_every_link_to_a_file_leads_somewhere() -> None:
             if not (path.parent / target).exists():
                 dead.append(f"{path.name}: {target}")
     assert not dead
+
+
+def test_no_two_examples_have_the_same_id() -> None:
+    counts = Counter(block.id for block in all_blocks() if block.id)
+    assert [name for name, count in counts.items() if count > 1] == []

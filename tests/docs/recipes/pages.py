@@ -3,7 +3,6 @@
 import ast
 import re
 import sys
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, chdir, contextmanager
 from pathlib import Path
@@ -15,27 +14,18 @@ import pytest
 
 import osprotocol
 from osprotocol.workflow import known_workflows
-from tests.docs.blocks import Block, blocks_of
-from tests.files import ROOT
+from tests.docs.blocks import all_blocks
 
 _EFFECTS = re.compile(r"@(\w+\.)?(step|task)\b|ctx\.(step|map|run|start)\(")
+_GUIDE = re.compile(r"README.md|docs/[^/]+")
 _ASSUMED = {name: getattr(osprotocol, name) for name in ("Context", "current_step", "step", "workflow")}
 """What a fragment uses without importing it."""
 
-
-def _examples() -> Iterator[tuple[str, Block]]:
-    counts: Counter[str] = Counter()
-    for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))):
-        for block in blocks_of(page):
-            if block.language == "python":
-                name = f"{page.stem}: {block.heading}"
-                counts[name] += 1
-                yield name if counts[name] == 1 else f"{name} ({counts[name]})", block
-
-
-EXAMPLES = dict(_examples())
-"""By page and heading. The second Python block under a heading has "(2)"."""
-WITH_EFFECTS = {name for name, block in EXAMPLES.items() if _EFFECTS.search(block.code)}
+_GUIDE_EXAMPLES = [block for block in all_blocks() if block.language == "python" and _GUIDE.fullmatch(block.document)]
+EXAMPLES = {block.id: block for block in all_blocks() if block.id}
+"""By the name in their mark `<!-- id: NAME -->`."""
+WITH_EFFECTS = {block.id or str(block) for block in _GUIDE_EXAMPLES if _EFFECTS.search(block.code)}
+"""The IDs of the examples with steps or tasks. One that has no ID appears as its page and line."""
 
 
 def _definitions_in(code: str) -> str:

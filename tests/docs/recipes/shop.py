@@ -5,7 +5,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-EXAMPLE = "sagas: Undo steps after a failure (compensation)"
+EXAMPLE = "saga"
 ALL = {"charge": 1, "ship": 1}
 NOTHING = {"charge": 0, "ship": 0}
 _EFFECT_BY_UNDO = {"refund": "charge", "recall": "ship"}

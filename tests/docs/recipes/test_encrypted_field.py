@@ -20,7 +20,7 @@ from tests.processes.waiting import until
 
 pytestmark = pytest.mark.slow
 
-EXAMPLE = "retention: Encrypt a field"
+EXAMPLE = "encrypt-a-field"
 OLD, NEW = Fernet.generate_key().decode(), Fernet.generate_key().decode()
 IBAN = marked("iban")
 PROGRAM = """

@@ -15,9 +15,8 @@ from sqlalchemy.orm import sessionmaker
 
 from osprotocol import connect
 from tests.cli.terminal import environment
-from tests.docs.blocks import blocks_of
 from tests.docs.recipes.databases import databases  # noqa: F401 - a fixture
-from tests.docs.recipes.pages import loaded
+from tests.docs.recipes.pages import EXAMPLES, loaded
 from tests.docs.recipes.personal_data import (
     ACME,
     MARKER,
@@ -36,11 +35,9 @@ from tests.served import Served
 
 pytestmark = pytest.mark.slow
 
-ERASE = "Erase a customer's data (GDPR)"
 CANCEL, PRUNE, WRITE_SQL, EXECUTE_SQL, CHECK_RUNS, CHECK_RECEIPTS = (
-    block.code.replace("ann@acme.example", MARKER.lower())
-    for block in blocks_of(ROOT / "docs/retention.md")
-    if block.heading == ERASE and block.language != "python"
+    EXAMPLES[f"erase-{name}"].code.replace("ann@acme.example", MARKER.lower())
+    for name in ("cancel", "prune", "write-sql", "execute-sql", "check-runs", "check-receipts")
 )
 LISTED_BY_PLACE = {
     "message key": "Audit records",
@@ -89,14 +86,14 @@ def receipts(databases, query="SELECT key, result FROM osp_receipts"):
 
 async def test_an_encrypted_field_is_in_no_table(databases, monkeypatch):
     monkeypatch.setenv("FIELD_KEYS", Fernet.generate_key().decode())
-    with loaded("retention: Encrypt a field", databases.folder, {}) as page:
+    with loaded("encrypt-a-field", databases.folder, {}) as page:
         async with customer_in(databases, page.Encrypted, page.encrypt):
             assert tables_by_place(databases.runs, databases.shop) == {}
 
 
 async def test_an_erased_customer_is_only_where_the_manual_says(databases):
     services = {"send_invoice": lambda customer: marked("invoice") if customer == "acme" else "paid"}
-    with loaded(f"retention: {ERASE}", databases.folder, services) as page:
+    with loaded("erase-a-customer", databases.folder, services) as page:
         async with customer_in(databases) as (client, served):
             await leave_text(client, served)
             await (await page.nightly.start()).result

@@ -35,7 +35,7 @@ def render_invoice(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     monkeypatch.syspath_prepend(tmp_path)
     addition = "from osprotocol import task\nrender = task(render_invoice)\n"
-    with loaded("processes: Kill a step that hangs", tmp_path, {}, addition) as page:
+    with loaded("kill-a-step", tmp_path, {}, addition) as page:
         yield page.render
 
 

@@ -28,7 +28,7 @@ async def test_a_later_task_commits_only_its_own_rows(tmp_path, ending):
     with engine.begin() as connection:
         connection.execute(text("CREATE TABLE members (number)"))
     with mock.patch.dict(step_hooks), mock.patch.dict(guide, __name__="guide"):
-        exec(EXAMPLES["hooks: Reset SQLAlchemy's `scoped_session`"].code, guide)
+        exec(EXAMPLES["scoped-session"].code, guide)
         guide["Session"].configure(bind=engine)
         async with testing.connect():
             await (await enroll.start(1, ending)).wait()
