@@ -28,6 +28,8 @@ class Block:
     mark: str
     code: str
     id: str = ""
+    needs_worker: bool = False
+    is_cell: bool = False
     heading: str = ""
     prints: list[str] = field(default_factory=list)
     files: dict[str, str] = field(default_factory=dict)
@@ -50,9 +52,11 @@ def blocks_of(path: Path) -> list[Block]:
         if block.mark == "prints":
             found[-1].prints = block.code.splitlines()
             continue
+        block.needs_worker, block.is_cell = block.mark == "with a worker", block.mark == "cell"
         if block.mark == "continues":
             before = next(earlier for earlier in reversed(found) if earlier.language == block.language)
             block.code = before.code + "\n" + block.code
+            block.needs_worker, block.is_cell = before.needs_worker, before.is_cell
         if block.mark.startswith("file: "):
             files[block.mark.removeprefix("file: ")] = block.code
         block.files = dict(files)

@@ -18,13 +18,14 @@ from tests.files import ROOT
 from tests.patience import PATIENCE_S
 
 CELL_RUNNER = Path(__file__).with_name("run_cell.py")
-MARKS = re.compile(r"continues|not run: .+|prints|run|fails|file: [\w.]+|terminal [12]|generated: .+")
+WORKER_RUNNER = Path(__file__).with_name("run_with_worker.py")
+MARKS = re.compile(
+    r"with a worker|cell|continues|not run: .+|prints|run|fails|file: [\w.]+|terminal [12]|generated: .+"
+)
 # What a block finds below `src`: a part, since one of them takes its time over every file.
 SOURCES = "src/osprotocol/_runtime"
 
 
-NOTEBOOKS = "docs/notebooks.md"
-"""The only page whose blocks are cells, with `await` at the top level."""
 SHELL = [block for block in all_blocks() if block.language == "sh" and block.mark == "run"]
 
 
@@ -53,8 +54,10 @@ def test_a_python_block_runs_and_prints_what_is_shown(block: Block, tmp_path: Pa
 
 
 def runner_of(block: Block) -> list[str]:
-    if block.document == NOTEBOOKS:
+    if block.is_cell:
         return [str(CELL_RUNNER)]
+    if block.needs_worker:
+        return [str(WORKER_RUNNER)]
     if re.search(r"^(async )?def test_", block.code, re.MULTILINE):
         return ["-m", "pytest", "-o", "anyio_mode=auto", "-p", "no:schemathesis", "-p", "no:langsmith_plugin"]
     return []
@@ -62,7 +65,7 @@ def runner_of(block: Block) -> list[str]:
 
 def test_no_python_block_is_a_syntax_error_as_a_file() -> None:
     for block in all_blocks():
-        if block.language == "python" and block.document != NOTEBOOKS:
+        if block.language == "python" and not block.is_cell:
             compile(block.code, str(block), "exec", dont_inherit=True)
 
 
