@@ -72,6 +72,6 @@ async def test_a_schedule_is_overdue_since_its_first_skipped_tick():
 
 
 def test_the_manual_has_every_metric():
-    page = (Path(__file__).parents[2] / "docs" / "reference" / "metrics.md").read_text()
+    page = (Path(__file__).parents[2] / "docs" / "monitoring.md").read_text()
     names = set(re.findall(r'"(osp_\w+)"', Path(metrics.__file__).read_text()))
     assert {name.removesuffix("_total") for name in re.findall(r"^\| `(osp_\w+)", page, re.MULTILINE)} == names
