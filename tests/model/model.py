@@ -1,4 +1,4 @@
-"""What docs/schedules.md and docs/messages.md say about limits, schedules and messages. It imports nothing of ours.
+"""What docs/rate-limits.md, docs/schedules.md and docs/messages.md say. It imports nothing of ours.
 
 A run of the model does what `program.py` does: it obeys the orders that it gets as messages. The documents leave open
 in which order things happen within one instant, so `outcomes` tries every order, and an engine has to match one.
