@@ -15,7 +15,7 @@ from tests.docs.blocks import all_blocks
 from tests.docs.terminals import wait_for
 from tests.patience import PATIENCE_S
 
-APPLICATION = next(block.code for block in all_blocks() if block.mark == "file: refunds.py")
+APPLICATION = next(block.code for block in all_blocks() if block.id == "fastapi-app")
 
 
 @contextmanager
