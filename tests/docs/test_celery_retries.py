@@ -14,8 +14,8 @@ from osprotocol.errors import RunFailedError
 
 pytestmark = pytest.mark.slow
 
-GUIDE = (Path(__file__).parents[2] / "docs" / "celery.md").read_text(encoding="utf-8")
-SECTION = GUIDE.split("### Retry tasks")[1].split("\n#")[0]
+GUIDE = (Path(__file__).parents[2] / "docs" / "port-from-celery.md").read_text(encoding="utf-8")
+SECTION = GUIDE.split("## Replace autoretry_for and self.retry")[1].split("\n#")[0]
 ROWS = re.findall(r"^\| (`.*) \| (.*) \|$", SECTION, re.MULTILINE)
 NAMES = {"Retry": Retry, "RetryLater": RetryLater, "current_step": current_step, "random": random}
 assert ROWS
