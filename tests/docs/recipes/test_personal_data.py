@@ -46,7 +46,7 @@ LISTED_BY_PLACE = {
     "header": "`Idempotency-Key` headers",
     "schedule input": "The input of a schedule",
 }
-"""What outlives a run, and its entry in the reference."""
+"""What outlives a run, and its entry in the guide."""
 
 
 @asynccontextmanager
@@ -115,5 +115,5 @@ async def test_an_erased_customer_is_only_where_the_manual_says(databases):
             assert {key for key, _ in receipts(databases)} == keys
             others = sorted([run.workflow async for run in client.runs()])
             assert others == ["bill", "for_all_customers", "nightly"]
-    reference = (ROOT / "docs/reference/retention.md").read_text(encoding="utf-8")
-    assert [entry for entry in LISTED_BY_PLACE.values() if f"- **{entry}" not in reference] == []
+    guide = (ROOT / "docs/retention.md").read_text(encoding="utf-8")
+    assert [entry for entry in LISTED_BY_PLACE.values() if f"- **{entry}" not in guide] == []
