@@ -123,7 +123,6 @@ PARTS: dict[str, Callable[[], str]] = {
     "limits": limit_reference.reference,
     "lab": guarantees.figures,
     "deploys": guarantees.attention_rates,
-    **{name: partial(guarantees.held_by, name) for name in guarantees.HELD},
 }
 
 
@@ -134,7 +133,7 @@ def generated(text: str) -> str:
 
 def documents() -> list[Path]:
     """The documents that have generated parts."""
-    pages = sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("docs/http/*.md")])
+    pages = sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("docs/http/*.md"), ROOT / "tests" / "lab" / "README.md"])
     return [path for path in pages if _PART.search(path.read_text(encoding="utf-8"))]
 
 

@@ -1,9 +1,11 @@
-"""Which harness and which test holds which guarantee of docs/guarantees.md, and the published figures."""
+"""Which harness and which test holds which guarantee of docs/guarantees.md, and the published figures.
+
+The guarantee G1 has the anchor ``g1`` on that page.
+"""
 
 from __future__ import annotations
 
 import json
-import textwrap
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,32 +17,32 @@ REPORT = _ROOT / "docgen" / "lab-report.json"
 """The latest result of each harness, and earlier ones with open failures; written by `make publish-lab`."""
 
 HARNESSES = {
-    "simulation": ("whole systems on virtual time: processes, people, faults and clocks", "schedules"),
-    "sagas": ("simulated sagas fail, time out, and are cancelled, killed and retried", "schedules"),
-    "power_loss": ("databases are opened as a power cut may leave them", "disk images"),
-    "io_faults": ("every call to the disk fails: once, in a burst, and for a while", "faults"),
-    "forked_kills": ("workers are killed at any instant", "rounds"),
-    "named_points": ("processes die at chosen points of the code, and at pairs of them", "cases"),
-    "product_kills": ("whole servers and their workers are killed under load", "rounds"),
-    "histories": ("the answers to concurrent calls fit one order of events", "histories"),
-    "real_histories": ("as `histories`, with real processes", "histories"),
-    "permutations": ("parallel branches complete in every order", "orders"),
-    "oracle": ("generated workflows do what plain Python does, on both engines", "seeds"),
-    "deploys": ("generated workflows are edited under a waiting or failed run", "programs"),
-    "golden": ("journals of earlier versions are replayed", "replays"),
-    "clock_cases": ("clocks are set while something waits", "clock changes"),
-    "parked": ("ten thousand parked runs survive the death of their process", "fleets"),
-    "contention": ("eight processes claim the runs of one file", "rounds"),
-    "migrations": ("upgrades of a file are killed, or started by several processes", "upgrades"),
-    "bit_rot": ("single bits of a file flip", "bits"),
-    "fuzz": ("random and hostile input", "batches"),
-    "api_fuzz": ("requests generated from the description of the HTTP API", "rounds"),
-    "deliveries": ("webhooks are delivered by processes that die, to receivers that are down", "schedules"),
-    "votes": ("people vote over every channel at the same time, and for each other", "histories"),
-    "soak": ("a server under steady load does not grow", "run"),
-    "mutants": ("known bugs are reintroduced, and named tests must find them", "mutants"),
+    "simulation": ("Simulated systems", "schedules"),
+    "sagas": ("Simulated sagas", "schedules"),
+    "power_loss": ("Power cuts", "disk images"),
+    "io_faults": ("Disk errors", "faults"),
+    "forked_kills": ("Workers killed at random", "rounds"),
+    "named_points": ("Workers killed at chosen points", "cases"),
+    "product_kills": ("Servers killed under load", "rounds"),
+    "histories": ("Concurrent calls, simulated", "histories"),
+    "real_histories": ("Concurrent calls, in real processes", "histories"),
+    "permutations": ("Parallel branches", "orders"),
+    "oracle": ("Comparison with plain Python", "seeds"),
+    "deploys": ("Deploys under unfinished runs", "programs"),
+    "golden": ("Older journals", "replays"),
+    "clock_cases": ("Clocks", "clock changes"),
+    "parked": ("Kills with 10,000 waiting runs", "fleets"),
+    "contention": ("Eight workers on one file", "rounds"),
+    "migrations": ("Interrupted or concurrent upgrades", "upgrades"),
+    "bit_rot": ("Flipped bits", "bits"),
+    "fuzz": ("Random input", "batches"),
+    "api_fuzz": ("Random HTTP requests", "rounds"),
+    "deliveries": ("Webhooks with crashes", "schedules"),
+    "votes": ("Concurrent votes", "histories"),
+    "soak": ("Steady load for 15 minutes", "run"),
+    "mutants": ("Reintroduced bugs", "mutants"),
 }
-"""What each harness does, and what one of its cases is, in the plural."""
+"""The title of each harness in the manual, and what one of its cases is, in the plural."""
 
 
 @dataclass(frozen=True)
@@ -211,14 +213,6 @@ def attention_rates() -> str:
     return "\n".join(lines) + "\n"
 
 
-def held_by(name: str) -> str:
-    """What holds a guarantee, in a line for the document."""
-    held = HELD[name]
-    files = dict.fromkeys(test.partition("::")[0] for test in held.tests)
-    named = [*(f"`{harness}`" for harness in held.harnesses), *(f"[{file}](../tests/{file})" for file in files)]
-    return textwrap.fill(f"Checked by {', '.join(named)}.", 120, break_long_words=False, break_on_hyphens=False) + "\n"
-
-
 def figures() -> str:
     """A table with the latest result of each harness, then every published failure."""
     runs, latest = published_runs(), _latest_results()
@@ -231,13 +225,13 @@ def figures() -> str:
         f"Version {version} on {cores} cores, with Python {python} and SQLite {sqlite}.",
         f"No result is older than {oldest_date}.",
         "",
-        "| Harness | What happens | Cases | Failed | Commit |",
-        "| --- | --- | --: | --: | --- |",
+        "| Test | Cases | Failed | Commit |",
+        "|---|--:|--:|---|",
     ]
-    for name, (what, unit) in HARNESSES.items():
+    for name, (title, unit) in HARNESSES.items():
         result = latest[name]
         cases = cases_of(name, result, unit)
-        lines.append(f"| `{name}` | {what} | {cases} | {len(result['failures'])} | {result['commit']} |")
+        lines.append(f"| {title} | {cases} | {len(result['failures'])} | {result['commit']} |")
     results = [result for run in runs for result in run["harnesses"].values()]
     if problems := [f"- {result['commit']}, {problem}" for result in results for problem in result["problems"]]:
         lines += ["", "Open failures:", "", *problems]

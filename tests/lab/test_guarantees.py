@@ -13,7 +13,7 @@ _ROOT = Path(__file__).resolve().parent.parent.parent
 
 def test_every_guarantee_says_what_holds_it() -> None:
     text = (_ROOT / "docs" / "guarantees.md").read_text(encoding="utf-8")
-    assert re.findall(r"^### (G\d+):", text, re.MULTILINE) == list(HELD)
+    assert sorted(re.findall(r'<a id="(g\d+)">', text)) == sorted(name.lower() for name in HELD)
 
 
 @pytest.mark.parametrize("test", sorted({test for held in HELD.values() for test in held.tests}))
