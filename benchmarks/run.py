@@ -40,6 +40,8 @@ PARTS = {
     "sqlite": sqlite_part,
     "limits": limits_part,
 }
+UNPUBLISHED = ("release",)
+"""The parts that are only printed. The manual describes today's release alone."""
 ROUNDS = {"full": 3, "quick": 1}
 
 
@@ -58,12 +60,14 @@ def main() -> int:
             section = PARTS[name].measure(plan)
         rounds = "One round" if plan.rounds == 1 else f"Medians of {plan.rounds} rounds"
         sizes = " at the small sizes of `--quick`" if options.quick else ""
-        facts = f"{rounds}{sizes}, {page.provenance(began, hardware)}"
-        print(f"## {name}\n\n{facts}\n\n{section.text}\n", flush=True)
+        facts = f"{rounds}{sizes}, {page.provenance(began)}"
+        full_facts = f"{facts}. {hardware}."
+        print(f"## {name}\n\n{full_facts}\n\n{section.text}\n", flush=True)
         print("".join(f"Missed target: {one}\n" for one in section.missed), flush=True)
-        (WORK / f"{name}.json").write_text(json.dumps({"facts": facts, "rounds": section.values}, indent=2) + "\n")
-        if options.write:
-            page.replace(PAGE, name, f"{page.heading(PARTS[name].TITLE)} {facts}\n\n{section.text}")
+        samples = {"facts": full_facts, "rounds": section.values}
+        (WORK / f"{name}.json").write_text(json.dumps(samples, indent=2) + "\n")
+        if options.write and name not in UNPUBLISHED:
+            page.publish(PAGE, name, title=PARTS[name].TITLE, facts=facts, machine=hardware, tables=section.text)
             headline.write()
         has_failures |= section.has_failures
     return int(has_failures)

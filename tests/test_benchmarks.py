@@ -31,6 +31,7 @@ with pytest.MonkeyPatch.context() as patch:
         turns,
     )
     from suite.figures import Figure
+    from suite.machine import Machine
     from suite.part import Plan, in_turn
     from suite.places import PAGE, README
     from suite.relay import HOST, Relay
@@ -282,6 +283,30 @@ def test_a_part_replaces_only_its_own_section(tmp_path):
     document.write_text(f"<!-- measured: a -->\nold\n<!-- end of a -->\n{other}")
     page.replace(document, "a", "new")
     assert document.read_text() == f"<!-- measured: a -->\n\nnew\n\n<!-- end of a -->\n{other}"
+
+
+def published_on(tmp_path, *measurements):
+    """Return a page after each (section, hardware) was published in turn."""
+    document = tmp_path / "page.md"
+    document.write_text("".join(f"<!-- measured: {name} --><!-- end of {name} -->" for name in ("a", "b", "machines")))
+    for name, hardware in measurements:
+        page.publish(document, name, title="Title", facts="One round", machine=Machine(hardware, 0.1), tables="| 1 |")
+    return document.read_text()
+
+
+def test_a_machine_is_described_once(tmp_path):
+    text = published_on(tmp_path, ("a", "Xeon"), ("b", "Xeon"))
+    assert (text.count("Xeon"), text.count("on machine 1 ")) == (1, 2)
+
+
+def test_each_section_names_its_own_machine(tmp_path):
+    text = published_on(tmp_path, ("a", "Xeon"), ("b", "EPYC"))
+    assert page.section(text, "machines") == "- Machine 1: Xeon.\n- Machine 2: EPYC."
+    assert "on machine 2 " in page.section(text, "b")
+
+
+def test_a_machine_without_figures_is_no_longer_described(tmp_path):
+    assert "Xeon" not in published_on(tmp_path, ("a", "Xeon"), ("a", "EPYC"))
 
 
 def test_the_readme_has_the_published_figures():

@@ -27,7 +27,7 @@ sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
 import httpx2
 from server.streams import Stream, StreamReader
 from suite import machine, report
-from suite.page import heading, provenance, replace
+from suite.page import provenance, publish
 from suite.places import PAGE
 
 from osprotocol import connect
@@ -106,10 +106,10 @@ async def measure(given: argparse.Namespace, folder: Path) -> int:
         server.terminate()
         server.wait(30)
     facts = f"{given.rate} starts a second for {given.seconds} s beside {given.streams} live streams"
-    text = f"{heading('A server under load')} {facts}, {provenance(began, hardware)}\n\n{table(figures, streams)}"
-    print(text)
+    facts, tables = f"{facts}, {provenance(began)}", table(figures, streams)
+    print(f"{facts}. {hardware}.\n\n{tables}")
     if given.write:
-        replace(PAGE, "server", text)
+        publish(PAGE, "server", title="A server under load", facts=facts, machine=hardware, tables=tables)
     if statistics.median(figures.starts_ms) > START_TARGET_MS:
         print(f"Missed target: a median start of at most {START_TARGET_MS} ms")
     errors = figures.errors + [stream.error for stream in streams if stream.error]

@@ -7,11 +7,28 @@ import platform
 import statistics
 import sys
 import time
+from dataclasses import dataclass
 from pathlib import Path
 
 PROBES = 200
 PAGE_BYTES = 4096
 MEMORY_ONLY = frozenset({"tmpfs", "ramfs"})
+
+
+@dataclass(frozen=True)
+class Machine:
+    """Where a measurement ran.
+
+    Attributes:
+        hardware: the processor, memory, Python and file system, which stay the same from run to run.
+        sync_ms: the time to overwrite and sync one page, which does not.
+    """
+
+    hardware: str
+    sync_ms: float
+
+    def __str__(self) -> str:
+        return f"{self.hardware}, {self.sync_ms:.2f} ms to overwrite and sync one page"
 
 
 def file_system(directory: Path) -> str:
@@ -48,16 +65,18 @@ def sync_ms(directory: Path) -> float:
     return statistics.median(times_ms)
 
 
-def describe(directory: Path) -> dict[str, str]:
-    """Processor, memory, Python and disk, in a line each."""
+def describe(directory: Path) -> Machine:
+    """This machine, with the disk that holds a directory."""
     memory_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    return {
-        "processor": f"{_processor()}, {os.cpu_count()} cores",
-        "memory": f"{memory_bytes / 2**30:.0f} GiB",
-        "system": platform.system(),
-        "python": f"{platform.python_implementation()} {sys.version.split()[0]}",
-        "disk": f"{file_system(directory)}, {sync_ms(directory):.2f} ms to overwrite and sync one page",
-    }
+    parts = (
+        _processor(),
+        f"{os.cpu_count()} cores",
+        f"{memory_bytes / 2**30:.0f} GiB",
+        platform.system(),
+        f"{platform.python_implementation()} {sys.version.split()[0]}",
+        file_system(directory),
+    )
+    return Machine(", ".join(parts), sync_ms(directory))
 
 
 def _processor() -> str:

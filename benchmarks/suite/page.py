@@ -2,25 +2,36 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
-from datetime import UTC, datetime
-from importlib.metadata import version
+from datetime import datetime
 from pathlib import Path
 
+from suite.machine import Machine
 from suite.places import CHECKOUT
 from suite.report import LOSS
 
+_MACHINES = "machines"
+_MACHINE = re.compile(r"^- Machine (\d+): (.+)\.$", re.MULTILINE)
+_USE_OF_MACHINE = re.compile(r"on machine (\d+)")
 
-def heading(title: str) -> str:
-    """The start of a section, with a link to its method, which has the same title."""
-    return f"## {title}\n\n[Method](../benchmarks/README.md#{title.lower().replace(' ', '-')})."
+
+def provenance(began: datetime) -> str:
+    """The part of a sentence that says which code a measurement ran, and when."""
+    return f"at {_commit()} on {began:%Y-%m-%d}"
 
 
-def provenance(began: datetime, hardware: dict[str, str]) -> str:
-    """The end of a sentence that says which code a measurement ran, when, how long and where."""
-    took_s = (datetime.now(UTC) - began).total_seconds()
-    code = f"{version('osprotocol')} at {_commit()}"
-    return f"with {code} on {began:%Y-%m-%d}, in {took_s:.0f} s. {', '.join(hardware.values())}."
+def publish(document: Path, name: str, *, title: str, facts: str, machine: Machine, tables: str) -> None:
+    """Replace a section with a new measurement. The section "machines" describes each machine once, by a number."""
+    listed = section(document.read_text(encoding="utf-8"), _MACHINES)
+    number_by_hardware = {hardware: int(number) for number, hardware in _MACHINE.findall(listed)}
+    number = number_by_hardware.setdefault(machine.hardware, max(number_by_hardware.values(), default=0) + 1)
+    where = f"on machine {number} ({machine.sync_ms:.2f} ms/sync)"
+    replace(document, name, f"{_heading(title)} {facts}, {where}.\n\n{tables}")
+
+    used = {int(number) for number in _USE_OF_MACHINE.findall(document.read_text(encoding="utf-8"))}
+    lines = [f"- Machine {number}: {hardware}." for hardware, number in number_by_hardware.items() if number in used]
+    replace(document, _MACHINES, "\n".join(lines))
 
 
 def section(text: str, name: str) -> str:
@@ -49,6 +60,11 @@ def replace(document: Path, name: str, text: str) -> None:
     if not (begin and end):
         raise ValueError(f"{document} has no section between {first} and {last}")
     document.write_text(f"{head}{first}\n\n{text.strip()}\n\n{last}{tail}", encoding="utf-8")
+
+
+def _heading(title: str) -> str:
+    """The start of a section, with a link to its method, which has the same title."""
+    return f"## {title}\n\n[Method](../benchmarks/README.md#{title.lower().replace(' ', '-')})."
 
 
 def _commit() -> str:

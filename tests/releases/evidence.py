@@ -18,6 +18,8 @@ def published():
         yield name, result["commit"], "make lab publish-lab"
     for page, command in _COMMAND_BY_PAGE.items():
         for name, text in _BLOCK.findall((ROOT / "docs" / page).read_text(encoding="utf-8")):
+            if name == "machines":
+                continue
             commit = re.search(r"\bat ([0-9a-f]{7,40}) ", text)
             yield name, commit and commit[1], _COMMAND_BY_BLOCK.get(name, command)
 
