@@ -14,6 +14,8 @@ DOCS = ROOT / "docs"
 _PAGE_BY_DOCUMENT = {
     "README.md": "index.md",
     "ARCHITECTURE.md": "architecture.md",
+    "DESIGN.md": "design.md",
+    "STORAGE-FORMAT.md": "storage-format.md",
     "CONTRIBUTING.md": "contributing.md",
     "CHANGELOG.md": "changelog.md",
 }
@@ -21,7 +23,7 @@ _FILES = "repository"
 _UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 UNLISTED = ("upgrading-from-0.1.md",)
 """Pages that only links lead to."""
-_UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md", "storage-format.md")
+_UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md", "design.md", "storage-format.md")
 _FOR_CONTRIBUTORS = re.compile(r"(docgen|src|tests)/.*\.md")
 _MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)

@@ -9,7 +9,7 @@ from osprotocol._runtime.stored.markers import Marker
 ROOT = Path(__file__).resolve().parents[2]
 SRC = ROOT / "src" / "osprotocol"
 TEXT = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
-FORMAT = (ROOT / "docs/storage-format.md").read_text(encoding="utf-8")
+FORMAT = (ROOT / "STORAGE-FORMAT.md").read_text(encoding="utf-8")
 GUIDED_PACKAGES = ("celery", "_engine/runs", "_introspection", "_lifecycle", "_postgres")
 OTHER_PAGES = (ROOT / "CONTRIBUTING.md", *(SRC / package / "README.md" for package in GUIDED_PACKAGES))
 OTHERS = "".join(path.read_text(encoding="utf-8") for path in OTHER_PAGES)

@@ -50,9 +50,7 @@ def test_the_configuration_has_every_variable():
 
 def test_the_design_names_every_table():
     schema = "".join(text_of(path) for path in own_files(ROOT, "src/osprotocol/_sqlite/sql/[rb]*.sql"))
-    assert [
-        one for one in re.findall(r"CREATE TABLE (\w+)", schema) if f"`{one}`" not in text_of("docs/design.md")
-    ] == []
+    assert [one for one in re.findall(r"CREATE TABLE (\w+)", schema) if f"`{one}`" not in text_of("DESIGN.md")] == []
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,7 @@ Each detail is optional, and ends at the next ``@``::
 
 Existing databases contain these texts, and equal calls are looked up by them, so none may change. The order of the
 fields in `IdentityFlags`, `IdentityDigests` and `IdenticalCall` is their stored order. The parser tolerates unknown
-flags and details, but a new fact does not belong here: see "Store a new fact" in ``docs/storage-format.md``.
+flags and details, but a new fact does not belong here: see "Store a new fact" in ``STORAGE-FORMAT.md``.
 """
 
 from __future__ import annotations
