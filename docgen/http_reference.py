@@ -51,26 +51,19 @@ _BODIES: dict[str, Any] = {
 
 
 def parts() -> dict[str, str]:
-    """The Markdown of each resource's routes, of the shapes, and of the list of these pages, by the part's name."""
-    document = api().state.description()
-    schemas = document["components"]["schemas"]
-    shape = re.compile(rf"\b({'|'.join(schemas)})\b")
+    """The Markdown of each resource's routes, and of the list of these pages, by the part's name."""
     pages: dict[str, list[str]] = {}
-    for path, item in document["paths"].items():
+    for path, item in api().state.description()["paths"].items():
         for method, operation in item.items():
-            pages.setdefault(operation["tags"][0], []).extend(
-                shape.sub(_link, line) if line.startswith(("Body: ", "Responses: ")) else line
-                for line in _operation(method, path, operation)
-            )
-    pages["shapes"] = ["Every field that is not marked as required may be left out of a body.", ""]
-    for name, schema in sorted(schemas.items()):
-        pages["shapes"] += _shape(name, schema)
+            pages.setdefault(operation["tags"][0], []).extend(_operation(method, path, operation))
     contents = "".join(f"- [{name.capitalize()}](http/{name}.md)\n" for name in pages)
     return {"http": contents} | {f"http_{name}": "\n".join(lines) for name, lines in pages.items()}
 
 
-def _link(shape: re.Match[str]) -> str:
-    return f"[{shape[0]}](shapes.md#{shape[0].lower()})"
+def shapes() -> dict[str, str]:
+    """The Markdown of the fields of each body and response, by its schema's name. Only the site has these."""
+    schemas = api().state.description()["components"]["schemas"]
+    return {name: "\n".join(_shape(name, schema)) for name, schema in sorted(schemas.items())}
 
 
 def _operation(method: str, path: str, operation: dict[str, Any]) -> list[str]:

@@ -6,6 +6,7 @@ import pytest
 
 from docgen.site import python_pages
 from docgen.site.checks import empty_blocks, problems_in
+from docgen.site.http_pages import with_shapes
 from docgen.site.pages import ROOT, Page, with_linked_files
 
 
@@ -44,6 +45,12 @@ def test_a_linked_file_of_the_repository_becomes_a_page_with_its_exact_text():
     texts = with_linked_files({"agents/a.md": Page("[it](../../deploy/nginx.conf)", "docs/agents/a.md")})
     assert texts["agents/a.md"] == "[it](../repository/deploy/nginx-conf.md)"
     assert (ROOT / "deploy" / "nginx.conf").read_text() in texts["repository/deploy/nginx-conf.md"]
+
+
+def test_a_route_links_to_the_fields_of_its_response():
+    pages = with_shapes({"http/runs.md": Page("Responses: 200 RunDetail.", "docs/http/runs.md")})
+    assert pages["http/runs.md"].text == "Responses: 200 [RunDetail](shapes.md#rundetail)."
+    assert "## RunDetail\n" in pages["http/shapes.md"].text
 
 
 @pytest.mark.parametrize("module", ["claude", "langchain", "langgraph", "openai", "pydantic_ai"])
