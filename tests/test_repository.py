@@ -161,7 +161,7 @@ def test_no_source_file_is_too_long() -> None:
 
 def test_the_manual_holds_only_pages_and_pictures() -> None:
     """Generators and their data belong in docgen/."""
-    assert not [path for path in own_files(ROOT / "docs", "**/*") if path.suffix not in (".md", ".png")]
+    assert not [path for path in own_files(ROOT / "docs", "**/*") if path.suffix not in (".md", ".png", ".svg")]
 
 
 def test_only_the_clock_asks_for_the_time() -> None:

@@ -8,8 +8,9 @@ from types import ModuleType
 
 import pytest
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
-HTTP_PAGES = sorted(f"http/{path.name}" for path in DOCS.glob("http/*.md"))
+ROOT = Path(__file__).resolve().parents[2]
+PAGES = ["docs/errors.md", "docs/http-api.md", "docs/cli.md", "docs/guarantees.md", "tests/lab/README.md"]
+HTTP_PAGES = sorted(f"docs/http/{path.name}" for path in ROOT.glob("docs/http/*.md"))
 
 
 @pytest.fixture(scope="module")
@@ -17,11 +18,11 @@ def generate() -> ModuleType:
     return importlib.import_module("docgen.generate")  # late, since it loads the server and the terminal
 
 
-@pytest.mark.parametrize("name", ["lifecycle.md", "errors.md", "http-api.md", "cli.md", "guarantees.md", *HTTP_PAGES])
+@pytest.mark.parametrize("name", [*PAGES, *HTTP_PAGES])
 def test_a_document_is_current(generate: ModuleType, name: str) -> None:
     """Run `make docs` when this fails."""
-    assert DOCS / name in generate.documents()
-    text = (DOCS / name).read_text(encoding="utf-8")
+    assert ROOT / name in generate.documents()
+    text = (ROOT / name).read_text(encoding="utf-8")
     assert generate.generated(text) == text
 
 
