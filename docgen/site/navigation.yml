@@ -1,67 +1,65 @@
-# Every page of the site. `folder/*` stands for the pages of that folder.
+# Every page of the site, in the parts of the README's table. `folder/*` stands for the pages of that folder.
 - Get started:
     - Overview: index.md
     - installation.md
     - Tutorial: tutorial.md
-    - tasks.md
     - concepts.md
-    - protocol.md
+    - workflows.md
     - examples.md
-    - celery.md
 - Guides:
-    - Approvals and inputs: human-in-the-loop.md
-    - answering.md
-    - batch-scripts.md
+    - tasks.md
     - retries-and-timeouts.md
+    - schedules.md
+    - rate-limits.md
+    - messages.md
     - sagas.md
-    - Schedules, concurrency and rate limits: schedules.md
-    - Messages and long-running workflows: messages.md
-    - conversation.md
-    - incoming-webhooks.md
-    - hooks.md
     - values.md
-    - progress.md
-    - streaming.md
+    - resources.md
     - processes.md
-    - transactions.md
+    - progress.md
+    - hooks.md
+    - batch-scripts.md
     - testing.md
-    - Versioning: changing-code.md
-    - Web frameworks:
-        - Django: django.md
-        - FastAPI: fastapi.md
-        - Flask: flask.md
-    - sync-client.md
-    - notebooks.md
+    - changing-code.md
+- Approvals:
+    - human-in-the-loop.md
+    - answering.md
+    - console.md
+    - notifications.md
+- Integrations:
+    - Django: django.md
+    - FastAPI: fastapi.md
+    - Flask: flask.md
+    - blocking-client.md
+    - celery.md
+    - port-from-celery.md
+    - webhooks.md
 - Agents:
-    - Tool approval, state and errors: agents/state.md
-    - budgets.md
+    - agents/overview.md
     - Pydantic AI: agents/pydantic-ai.md
     - LangChain: agents/langchain.md
     - LangGraph: agents/langgraph.md
     - OpenAI Agents SDK: agents/openai.md
     - Claude Agent SDK: agents/claude.md
     - Other frameworks: agents/other-frameworks.md
-    - MCP: agents/mcp.md
-    - A2A: agents/a2a.md
-- Operations:
+    - agents/mcp-and-a2a.md
+- Production:
     - deploy.md
     - workers.md
-    - SQLite and PostgreSQL: engines.md
+    - engines.md
+    - security.md
+    - sign-in.md
+    - monitoring.md
+    - logging.md
     - retention.md
     - on-call.md
-    - monitoring.md
-    - pausing.md
-    - logging.md
-    - tracing.md
-    - console.md
-    - notifications.md
-    - webhooks.md
-    - outgoing-proxy.md
-    - Single sign-on: sign-in.md
-    - security.md
-    - upgrading.md
-    - attention.md
     - troubleshooting.md
+    - upgrading.md
+    - upgrade-notes.md
+- Background:
+    - guarantees.md
+    - performance.md
+    - comparison.md
 - Reference:
     - Python:
         - Summary: python.md
@@ -70,20 +68,15 @@
     - HTTP API:
         - Overview: http-api.md
         - http/*
-    - Rules by topic:
-        - reference/*
     - configuration.md
     - events.md
     - errors.md
     - limits.md
+    - protocol.md
     - glossary.md
+- Project:
     - changelog.md
-- Background:
-    - lifecycle.md
-    - guarantees.md
-    - performance.md
-    - comparison.md
-    - design.md
-    - architecture.md
-    - storage-format.md
     - contributing.md
+    - architecture.md
+    - design.md
+    - storage-format.md
