@@ -73,7 +73,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "epoch": "how many times the run was picked up",
                 "worker": "number of the worker",
                 "code": "version of the workflow, or a digest of its source",
-                "format": "the newest format that the worker knows; missing up to 0.2.0",
+                "format": "the newest format that the worker knows; missing in old journals",
                 "edition": "if the workflow has a version: that, and a digest of its source",
             },
             {
@@ -260,7 +260,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "type": "`step.completed` or `step.failed`",
                 "epoch, digest": "of the attempt and the arguments",
                 "result": "what it returned",
-                "finished": "true with a result; false if the step returned after its stop signal. Absent up to 0.4.0",
+                "finished": "true with a result; false if the step returned after its stop signal. Absent in old journals",
             }
             | _TITLE,
             {
