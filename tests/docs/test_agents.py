@@ -1,4 +1,4 @@
-"""What docs/agents tells people to type leads to running workflows."""
+"""What the page about MCP and A2A tells people to type leads to running workflows."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import shlex
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import Any
 
@@ -20,22 +21,19 @@ from tests.files import ROOT
 from tests.patience import PATIENCE_S
 
 BIN = Path(sys.executable).parent
-MCP, A2A = ROOT / "docs" / "agents" / "mcp.md", ROOT / "docs" / "agents" / "a2a.md"
-PUBLISH = """
-from osprotocol import Context, workflow
+BLOCK_BY_ID = {block.id: block for block in blocks_of(ROOT / "docs" / "agents" / "mcp-and-a2a.md") if block.id}
 
 
-@workflow
-async def publish(ctx: Context, topic: str) -> str:
-    return f"Posted: {topic}"
-"""
+@pytest.fixture(autouse=True)
+def _workflow_file(tmp_path: Path) -> None:
+    """Save the page's workflow under the name that the page gives it."""
+    for name, code in BLOCK_BY_ID["mcp-workflow"].files.items():
+        (tmp_path / name).write_text(code, encoding="utf-8")
 
 
-def commands(document: Path, start: str) -> list[list[str]]:
-    """The commands of a document that begin with a word, as a shell reads them."""
-    blocks = [block.code for block in blocks_of(document) if block.language == "sh"]
-    found = re.findall(rf"^{start} .*?(?:\n(?! )|\Z)", "\n".join(blocks), re.MULTILINE | re.DOTALL)
-    return [shlex.split(one) for one in found]
+def commands(block_id: str) -> list[list[str]]:
+    """The commands of a block, as a shell reads them. An indented line continues a command."""
+    return [shlex.split(one) for one in re.split(r"\n(?! )", BLOCK_BY_ID[block_id].code.strip())]
 
 
 def osp(folder: Path, *words: str) -> str:
@@ -52,10 +50,8 @@ async def test_a_client_starts_the_command_that_it_was_given(tmp_path: Path) -> 
     from mcp.client.session import ClientSession
     from mcp.client.stdio import StdioServerParameters, stdio_client
 
-    adding = next(one for one in commands(MCP, "claude") if "--" in one)
+    [adding] = commands("mcp-stdio")
     program, *words = adding[adding.index("--") + 1 :]
-    files = [block.files for block in blocks_of(MCP) if block.files]
-    (tmp_path / words[-1]).write_text(files[0][words[-1]], encoding="utf-8")
     server = StdioServerParameters(command=str(BIN / program), args=words, env=dict(os.environ), cwd=tmp_path)
     async with stdio_client(server) as (reading, writing), ClientSession(reading, writing) as session:
 
@@ -74,23 +70,32 @@ async def test_a_client_starts_the_command_that_it_was_given(tmp_path: Path) -> 
 
 @pytest.mark.slow
 def test_the_requests_of_another_agent_are_answered(tmp_path: Path) -> None:
-    """`curl` with a token gets the card, then the result of a workflow."""
-    (tmp_path / "publish.py").write_text(PUBLISH, encoding="utf-8")
-    command = [str(BIN / "osp"), "serve", "publish.py", "--port", "0", "--json"]
+    """`curl` with a token gets the card and starts a run, whose result `GetTask` has after an approval."""
+    command = [str(BIN / "osp"), "serve", "customers.py", "--port", "0", "--json"]
     with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
         try:
             assert server.stdout is not None
             address = json.loads(server.stdout.readline())["address"]
             token = osp(tmp_path, "token", "create", "--user", osp(tmp_path, "user", "list", "--json").split('"')[3])
             answers = []
-            for _, url, *options in commands(A2A, "curl"):
+            for _, url, *options in commands("a2a-send"):
                 sent = dict(options[number + 1].split(": ", 1) for number, one in enumerate(options) if one == "-H")
                 sent = {name: value.replace("$TOKEN", token) for name, value in sent.items()}
                 body = options[options.index("-d") + 1] if "-d" in options else None
                 there = url.replace("http://127.0.0.1:8321", address)
                 with httpx2.Client(timeout=PATIENCE_S) as http:
                     answers.append(http.request("POST" if body else "GET", there, headers=sent, content=body).json())
+            card, task = answers[0], answers[1]["result"]["task"]
+            assert card["name"] == "delete_customer"
+            assert task["status"]["state"] == "TASK_STATE_INPUT_REQUIRED"
+            osp(tmp_path, "approve", task["id"])
+            poll = BLOCK_BY_ID["a2a-poll"].code.replace("RUN", task["id"])
+            with httpx2.Client(timeout=PATIENCE_S) as http:
+                deadline = time.monotonic() + PATIENCE_S
+                while task["status"]["state"] != "TASK_STATE_COMPLETED":
+                    assert time.monotonic() < deadline, task
+                    time.sleep(0.05)
+                    task = http.post(there, headers=sent, content=poll).json()["result"]
         finally:
             server.send_signal(signal.SIGTERM)
-    assert answers[0]["name"] == "publish"
-    assert answers[1]["result"]["task"]["artifacts"][0]["parts"] == [{"text": "Posted: Tokyo"}]
+    assert task["artifacts"][0]["parts"] == [{"text": "ACME is deleted"}]
