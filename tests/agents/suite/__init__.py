@@ -29,9 +29,10 @@ Each framework has a module of programs, ``NAME_programs.py``::
 - The working directory is empty at the start and survives the kill. Memory does not.
 - `Run` and `Program` describe the rest: answers of people, rejections, warnings, concurrency.
 
-``python -m tests.agents.suite NAME`` writes the table between ``<!-- generated: suite -->`` and ``<!-- end -->`` in the
-framework's guide. With ``OSP_TEST_KILLS=all``, each program is killed at every request, effect and wait in turn. With
-``OSP_TEST_POSTGRES=URL``, the runs are stored in PostgreSQL.
+``python -m tests.agents.suite NAME`` writes the part between ``<!-- generated: suite -->`` and ``<!-- end -->`` in the
+framework's guide: the number of features that work, and a table of the others. With ``OSP_TEST_KILLS=all``, each
+program is killed at every request, effect and wait in turn. With ``OSP_TEST_POSTGRES=URL``, the runs are stored in
+PostgreSQL.
 """
 
 from tests.agents.suite.programs import Edit, Program, Question, Reject, Run, Suite, effect

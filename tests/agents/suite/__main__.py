@@ -1,4 +1,4 @@
-"""Writes the table of a framework's guide: ``python -m tests.agents.suite openai``."""
+"""Writes the generated part of a framework's guide: ``python -m tests.agents.suite openai``."""
 
 import sys
 from importlib import import_module

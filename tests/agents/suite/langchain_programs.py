@@ -461,7 +461,7 @@ async def interrupt_in_a_tool(run):
     return await until_done(run, lambda saver: agent_of(run, [confirm], checkpointer=saver))
 
 
-@suite.program("The same with a checkpointer: your code resumes", in_turn(call("confirm")), notes=STOPPED)
+@suite.program("Interrupts with a checkpointer", in_turn(call("confirm")), notes=STOPPED)
 async def resumed_by_the_code(run):
     agent = agent_of(run, [confirm], checkpointer=InMemorySaver())
     state = await run.host(agent.ainvoke(said(), THREAD))

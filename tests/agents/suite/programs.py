@@ -1,4 +1,4 @@
-"""Programs, what they can use, and the table that a guide has of them."""
+"""Programs, what they can use, and what a guide says of them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ORIGIN_HEADER = "x-suite-origin"
 GO_ON = "Go on?"
 """The prompt of `Run.wait`."""
 _GUIDES = Path(__file__).parents[3] / "docs" / "agents"
-_TABLE = re.compile(r"(<!-- generated: suite -->\n).*?(<!-- end -->)", re.DOTALL)
+_GENERATED = re.compile(r"(<!-- generated: suite -->\n).*?(<!-- end -->)", re.DOTALL)
 
 before_effect: list[Callable[[], None]] = []
 """A life that is to die at an effect adds itself."""
@@ -84,7 +84,7 @@ class Program:
     """One feature of a framework.
 
     Attributes:
-        feature: its row in the table of the guide. Programs may share one.
+        feature: what it shows. The guide lists it if it warns or fails, and else counts it. Programs may share one.
         script: the model.
         answer: what people say: True, `Reject` or `Edit` to an approval, and the value to an input.
         asks: the tools that people must be asked about in the workflow, once for each call. Default: those that the
@@ -117,13 +117,13 @@ class Program:
         return self.function.__name__
 
     @property
-    def verdict(self) -> str:
-        """What the guide says."""
+    def caveat(self) -> str | None:
+        """What the guide's table says; None if the program simply works."""
         if self.rejected is not None:
             return f'Rejected: "{self.rejected}"'
         if self.notes is not None:
             return f'Works, and warns: "{self.notes}"'
-        return "Works" if self.warns is None else f'Warns: "{self.warns}"'
+        return None if self.warns is None else f'Warns: "{self.warns}"'
 
 
 @dataclass
@@ -189,10 +189,20 @@ class Suite:
         return add
 
     def current_page(self) -> str:
-        """The guide, with the table of these programs."""
-        rows = dict.fromkeys((program.feature, program.verdict) for program in self.programs)
-        lines = [("Feature", "In a workflow"), ("---", "---"), *rows]
-        table = "".join("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |\n" for line in lines)
-        text, found = _TABLE.subn(lambda part: f"{part[1]}\n{table}\n{part[2]}", self.page.read_text(encoding="utf-8"))
+        """The guide, with the summary of these programs."""
+        page = self.page.read_text(encoding="utf-8")
+        text, found = _GENERATED.subn(lambda part: f"{part[1]}\n{self._summary()}\n{part[2]}", page)
         assert found == 1, f"{self.page.name} needs the lines <!-- generated: suite --> and <!-- end -->"
         return text
+
+    def _summary(self) -> str:
+        """A sentence that counts the features that work, and a table of the others."""
+        rows = dict.fromkeys((program.feature, program.caveat) for program in self.programs if program.caveat)
+        working = {program.feature for program in self.programs} - {feature for feature, _ in rows}
+        link = f"[{len(working)} tested features](../../{self.module.replace('.', '/')}.py)"
+        sentence = f"{link} behave as they do with the framework alone,\neven after a crash."
+        if not rows:
+            return f"All {sentence}\n"
+        lines = [("Feature", "In a workflow"), ("---", "---"), *rows]
+        table = "".join("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |\n" for line in lines)
+        return f"In all, {sentence} These features differ:\n\n{table}"
