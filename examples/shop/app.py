@@ -1,6 +1,6 @@
 """The web shop: takes orders, shows how they are, and lets customers cancel them.
 
-Each process also works on the runs of the orders. docs/messages.md says how to start it.
+Each process also works on the runs of the orders. README.md says how to start it.
 """
 
 from __future__ import annotations
