@@ -54,7 +54,7 @@ def minutes(first, last):
 
 
 def test_the_manual_lists_each_kind():
-    text = (Path(__file__).parents[3] / "docs" / "reference" / "incidents.md").read_text(encoding="utf-8")
+    text = (Path(__file__).parents[3] / "docs" / "on-call.md").read_text(encoding="utf-8")
     assert sorted(re.findall(r"^\| `([a-z-]+)` \|", text, re.MULTILINE)) == sorted(get_args(IncidentKind))
 
 

@@ -1,6 +1,6 @@
 """`Incident`: one operational problem, as the console, ``osp doctor``, notifications and metrics show it.
 
-Incidents are not stored. `rules.py` derives them from the current state each time, and ``docs/reference/incidents.md``
+Incidents are not stored. `rules.py` derives them from the current state each time, and ``docs/on-call.md``
 explains each `IncidentKind`.
 """
 

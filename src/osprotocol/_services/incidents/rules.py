@@ -1,8 +1,8 @@
 """`find_incidents`: the only code that decides what is an incident. It is pure, and does no I/O.
 
 Each *rule* is a generator that takes a `HealthSnapshot` (see `health_snapshot.py`) and yields incidents. A new rule
-must be added to `find_incidents`, its kind to `IncidentKind` in `incident.py`, and both to
-``docs/reference/incidents.md``, which also says why other things are not incidents.
+must be added to `find_incidents`, its kind to `IncidentKind` in `incident.py`, and a row to the table in
+``docs/on-call.md``. Each cause is reported once: for example, runs without a worker are not also a backlog.
 
 An incident's kind and `subject` identify it from one check to the next. Its severity is ``critical``, ``warning`` or
 ``info``, and ``info`` sends no notification. `path` is a page of the console. `fails_doctor` makes ``osp doctor`` exit
@@ -12,6 +12,21 @@ A *lane* is the runs of one workflow in one queue, and `HealthSnapshot.queues` h
 are `ready` if they wait only for a worker, `limited` if they wait for a slot under a limit, and `unserved` if no
 running worker can execute them. A *tick* is an instant at which a schedule should start a run. A *tally* counts the
 recent failures of one kind and subject.
+
+These are not incidents, on purpose:
+
+- The database or every server is down, or the disk is full. Alerts and probes report that.
+- A worker dies. Others pick up its runs, and a run that keeps killing workers becomes ``stopped``.
+- A start, an answer or an API call is rejected, or a webhook goes to an unknown receiver. The caller gets the error.
+- A child run fails or expires. Its parent gets the error, and counts if it fails too.
+- A person cancels, pauses or rejects a run. The audit log has that.
+- ``when_full`` or ``overlap`` drops a run, or a request expires. The workflow's options ask for that.
+- A run waits for a timer, a person or a message, even if others queue behind it. Such a wait can have a timeout.
+- A step waits for a thread or a process. The steps that occupy them may be reported as ``hung``.
+- No run takes a message. A run may ask for it later.
+- A schedule has missed runs in the past. The schedule counts them.
+- A crash prevents a callback. Callbacks run at most once.
+- An approver has no address, or stored data is damaged. ``osp doctor`` has its own checks for both.
 """
 
 from __future__ import annotations
