@@ -56,7 +56,7 @@ def test_the_design_names_every_table():
 @pytest.mark.parametrize(
     ("path", "statement"),
     [
-        ("docs/reference/security.md", f"| {ServerSettings().streams_per_person} for each person"),
+        ("docs/security.md", f"| {ServerSettings().streams_per_person} for each person"),
         ("docs/http-api.md", f" {ServerSettings().streams_per_person} open streams"),
         ("README.md", f"{limits.EVENTS_PER_RUN:,} events, and a value can be up to {limits.VALUE_BYTES >> 20} MiB"),
     ],
