@@ -87,6 +87,8 @@ class CurrentStep(ABC):
     def transaction(self) -> Any:
         """In a step with ``transaction=``: its SQLAlchemy session or Django connection. Do not commit it.
 
+        Use ``session.flush()`` to get IDs, and ``begin_nested()`` or Django's ``atomic()`` for savepoints.
+
         Raises:
             InvalidOptionError: the step has no transaction.
         """
@@ -100,6 +102,12 @@ class CurrentStep(ABC):
 
         The workflow receives the JSON or form data with ``ctx.wait_for_message(name, Type)``. Duplicate deliveries
         count only once. Keep the URL secret: anyone who knows it can send the message.
+
+        A duplicate has the same ``webhook-id``, ``svix-id``, ``Idempotency-Key``, or delivery ID of GitHub, Twilio,
+        Stripe or Slack. Without any of these, it has the same body. A file in a form arrives as a dict with ``name``,
+        ``type`` and ``base64``. Append ``&envelope=true`` to the URL to receive a dict with ``event``, ``id`` and
+        ``body``. The server itself answers the handshakes of GitHub, Stripe, Slack, Bitbucket, Microsoft Graph and
+        Azure Event Grid.
 
         Args:
             name: the name of the message.
@@ -137,6 +145,8 @@ class CurrentStep(ABC):
         It returns at once, so you can call it for each item. The value must stand for all earlier items too: with a
         thread pool, save in the loop over ``pool.map(...)``. The next attempt may run on another machine, and with
         newer code: do not point into a local file, or behind rows that are not committed.
+
+        `osp show` and the console show the value, with secrets redacted, until the step completes.
 
         Example:
             ```python

@@ -17,8 +17,10 @@ class Saga(ABC):
     def undo(self, fn: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Register a step that runs if the block does not end normally. Do not await this.
 
-        Call it before the step that it undoes, so that it also covers a step that is cut off. So the function must
+        Call it before the step that it undoes, so that it also covers a step that is interrupted. So the function must
         tolerate having nothing to undo. It gets copies of the arguments as they are now.
+
+        Pass it arguments rather than a lambda, which would see its variables only when it runs.
 
         Example:
             ```python

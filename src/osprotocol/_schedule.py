@@ -88,6 +88,9 @@ class Schedule:
         Runs that already started do not start again, even if they were deleted; those are not in the result. Future
         times are left to the schedule. Unless the schedule allows overlap, the runs execute one after another.
 
+        The runs do not wait for other runs of the schedule. If they have a `Limit`, that alone decides how many execute
+        at once.
+
         Args:
             start: the start of the period. Needs a time zone.
             end: the end of the period. Needs a time zone.

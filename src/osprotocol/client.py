@@ -415,6 +415,10 @@ class Client:
     ) -> list[BulkResult]:
         """Cancel all runs that match a filter, including child runs, and return a result for each.
 
+        Parents are cancelled before their children, so a parent runs its cleanup and not its failure path. If a
+        parent's ``before_cancel`` vetoes, a child that matches the filter is still cancelled, unless you pass
+        ``children=False``.
+
         Example:
             ```python
             await client.start_many(publish, ["Tokyo", "Kyoto"])
@@ -482,6 +486,11 @@ class Client:
         """Stop executing the runs of a queue until `resume_queue`. Running steps finish, and new runs wait.
 
         Logs a warning for each worker that may still begin steps, such as one of an earlier release.
+
+        The call waits up to three seconds for all workers to confirm the pause. A run that was started with ``queue=``
+        belongs to that queue, not to its workflow's. If other workflows share a concurrency limit with the paused runs,
+        the database scans the paused backlog for each of their runs. So give them separate limits if that backlog can
+        reach many tens of thousands.
 
         Example:
             ```python
@@ -559,6 +568,10 @@ class Client:
 
         A child run is deleted with its parent, or on its own once the parent is in a later chapter. The runs that
         remain are logged with the reason: as a warning if you pass a label. ``keep=`` does not protect a run.
+
+        ``started`` does not find an existing run that a start returned because of its key or ``when_full="join"``. Nor
+        does it find a run that a step started from a thread without the step's context variables; `asyncio.to_thread`
+        passes them on. After a prune, a SQLite file shrinks, whereas PostgreSQL only reuses the space.
 
         Example:
             ```python

@@ -23,7 +23,11 @@ class StepCodec(ABC, Generic[T]):
         """Restore the result from its JSON data. Also called on the first execution, so it matches every replay."""
 
     def dump_error(self, error: Exception) -> Any:
-        """Return an error as JSON data to have `ctx.step` raise it unchanged, or None for a `StepFailedError`."""
+        """Return an error as JSON data to have `ctx.step` raise it unchanged, or None for a `StepFailedError`.
+
+        Without it, an exception in ``raises=`` keeps its class, text, ``args``, notes and attributes, and its
+        constructor is not called. An httpx response in it keeps its status, headers and body, without credentials.
+        """
         return None
 
     def load_error(self, data: Any) -> Exception:

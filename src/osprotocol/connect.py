@@ -92,6 +92,9 @@ def connect(
 
     A server executes runs with its own workers, so only `url` and `token` apply to it.
 
+    Opening a SQLite database adds a permanent audit hook to the process, which slows down audited calls such as `id`,
+    and therefore `copy.deepcopy`. On Windows, an open database cannot be deleted or moved.
+
     Example:
         ```python
         async with connect("runs.db") as client:

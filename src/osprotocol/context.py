@@ -74,7 +74,11 @@ class Call(ABC, Generic[T]):
 
 # Users subclass this and `CurrentStep` in their tests, so a method that a release lacked must not be abstract.
 class Context(ContextRequests):
-    """The first argument of every workflow: it runs steps, waits, and asks people."""
+    """The first argument of every workflow: it runs steps, waits, and asks people.
+
+    Each attempt and each callback gets a copy of the context variables as they were when the client opened. A variable
+    that workflow code sets is visible to its steps, but not to its child runs.
+    """
 
     @property
     def _starters(self) -> tuple[str, ...]:
@@ -282,6 +286,10 @@ class Context(ContextRequests):
 
         Failures work as in `gather`. A retry of the run repeats only the failed items.
 
+        The error of a failed item has a note with its index and an excerpt of its argument, as in ``item [27]:
+        path=part27.csv``. If `fn` is a workflow with further arguments, type checkers need ``partial(fn, ctx,
+        argument)``.
+
         Example:
             ```python
             orders = [7, 8, 9]
@@ -329,6 +337,10 @@ class Context(ContextRequests):
         The new run is not a child run: it continues no matter how this run ends. It has the workflow's options,
         including those from ``with_options``, and counts as started by the people who started this run.
 
+        It is stored like a step, so a fork from an earlier point starts another run, and so does each chapter. An
+        idempotency key prevents that. If the new run outlives the `osprotocol.run` or ``osp run`` that started it, it
+        needs a worker.
+
         Example:
             ```python
             await ctx.step(charge, 7)
@@ -353,6 +365,9 @@ class Context(ContextRequests):
 
         The run keeps its id, labels, callbacks and messages, and starts a new journal, so a conversation or a loop can
         continue for years. Running steps and child runs finish first, and steps in ``finally`` blocks still run.
+
+        The results of those steps and child runs do not reach the next chapter. Attempts and the timeout start over,
+        but the budget does not. A retry or fork begins in the chapter in which the run ended.
 
         Example:
             ```python
@@ -385,6 +400,17 @@ class Context(ContextRequests):
         no matter how late a worker picks up the run. A coroutine that loses gets an `asyncio.CancelledError`, and its
         cleanup runs before this returns.
 
+        A losing coroutine that is waiting for a step usually still gets the step's result, and is cancelled at its next
+        operation. Inside an `async with`, or a `try` that catches `CancelledError` and has no `finally`, it gets the
+        `CancelledError` instead of the result. A retry of the run repeats neither its cleanup nor the steps that the
+        cleanup undid, unless they are in a saga.
+
+        A message counts from when it was sent, even before the wait began. On PostgreSQL, one that is still being
+        committed at a deadline can lose to it.
+
+        A request that has lost can still accept an answer until a worker closes it, and that answer is not used. For a
+        strict deadline, give the request a ``timeout``.
+
         Example:
             ```python
             index, value = await ctx.first(ctx.wait_for_message("paid"), ctx.sleep(60))
@@ -407,6 +433,11 @@ class Context(ContextRequests):
         their arguments instead of their order. Everything else that the code does, such as HTTP requests, runs again
         unless it is in a step.
 
+        Identical calls, including `ctx.uuid()`, are told apart by the task that makes them. If a pool of tasks takes
+        items in no fixed order, give each item a `key`. A task that outlives the coroutine is cancelled, and can begin
+        no cleanup step. To let all tasks of an `asyncio.gather` finish, pass ``return_exceptions=True``, and raise the
+        errors that it returns.
+
         Example:
             ```python
             async def agent() -> list[str]:
@@ -417,7 +448,7 @@ class Context(ContextRequests):
 
         Args:
             coroutine: the code, for example ``agent.run(prompt)``.
-            key: for calls nested in hosted code: a name for this part, such as the id of a tool call. It distinguishes
+            key: for calls nested inside `host`: a name for this part, such as the id of a tool call. It distinguishes
                 identical operations in different parts.
 
         Survives a crash: the operations of the code, not the code's own state.
@@ -444,6 +475,9 @@ class Context(ContextRequests):
 
         Each call returns the oldest message that this run has not received. Messages that arrived before the call
         count too. A message that does not fit the type is skipped, with a line in the run's log.
+
+        If a validator of the type raises something other than a `ValueError`, the run keeps the message and asks for
+        attention. A child run does not get the messages that are sent directly to its parent.
 
         Example:
             ```python
@@ -503,6 +537,12 @@ class Context(ContextRequests):
         Then the exception continues. If it ends the attempt, a retry executes the whole block again, with new
         idempotency keys. If an undo fails for good, the run asks for attention.
 
+        The attention request has the reason ``undo``. Its ``payload["problem"]`` is ``failed``, ``overdue`` if a
+        ``graceful_timeout_ms`` that you set has interrupted the undo, or ``running`` if a step or child run of the
+        block has outlasted the time for cleanup. A pause holds a rollback, but a spent budget does not. If a run has
+        continued after a rollback, the block must raise at the same point in each replay, so put a fix for that
+        exception under `patched`.
+
         Example:
             ```python
             async with ctx.saga() as saga:
@@ -519,6 +559,10 @@ class Context(ContextRequests):
         """Set values in the state that `Execution.state` reads. Other names keep theirs.
 
         Each value is copied as it is now. You can add or remove a `publish` while runs wait.
+
+        Decimals, dates, times, UUIDs and tuples keep their types, and models and dataclasses become dicts. Each change
+        adds an event to the journal. After a retry or fork, the state is complete once a worker has replayed the new
+        run.
 
         Example:
             ```python
@@ -543,6 +587,9 @@ class Context(ContextRequests):
 
         In a loop, each iteration has its own answer. Later lines with the same name agree with the first one. Delete
         the ``if`` when no runs from before the change are left.
+
+        For code inside `host`, call this outside and pass the value in. In a retry, a new patch is False until the code
+        has reused the results of the steps that completed after the failure.
 
         Example:
             ```python

@@ -127,6 +127,9 @@ class File(Document):
 
     A vote applies to exactly this content: the digest of the request covers its SHA-256.
 
+    The console displays PNG, JPEG, GIF and WebP; SVG and HTML are only downloaded. Viewers cannot open files, and
+    approvers cannot add or replace one. To attach a file to a gate over HTTP, send ``{"$file": NAME, "data": BASE64}``.
+
     Args:
         data: the content, up to 64 MiB.
         name: the name under which it is shown and saved, such as ``invoice.pdf``.

@@ -259,6 +259,10 @@ class Execution(ExecutionRequests, Generic[R_co]):
     ) -> Any:
         """Call the run, and return its reply once that is durable. The run reads it with `Context.wait_for_call`.
 
+        If the run is already waiting for the call, it counts as read on arrival, even during a pause or without a
+        worker. A retry or fork may read the call again, but does not change its first reply. The timeout counts real
+        time, even in tests.
+
         Example:
             ```python
             execution = await cart.start()
@@ -414,6 +418,10 @@ class Execution(ExecutionRequests, Generic[R_co]):
     async def read_logs(self, after: int = 0, limit: int = limits.PAGE_SIZE) -> list[LogLine]:
         """Return log lines with a number above `after`, oldest first.
 
+        The log also has what the run's code writes with `logging`. By default, that is your own code's records from
+        ``INFO`` up, and a library's warnings and errors. An installed package counts as your code if it defines a
+        workflow, a task or a step. What a thread logs after its run has ended is left out.
+
         Example:
             ```python
             execution = await checkout.start(7)
@@ -464,6 +472,9 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     async def stream(self, after: str | None = None) -> AsyncIterator[StreamItem]:
         """Yield the run's parts, requests and their outcomes, published state and end, in order.
+
+        A request appears again after an edit or an invalid answer. Waits for messages and calls do not appear. A crash
+        of PostgreSQL can delete a run's last parts without a ``gap``.
 
         Example:
             ```python
@@ -540,9 +551,11 @@ class Execution(ExecutionRequests, Generic[R_co]):
         await self._execute(c.Resume(by or self._engine.person))
 
     async def retry_now(self, *, by: str | None = None) -> None:
-        """Skip the delay before the next try of the run, or of each of its steps that is retrying.
+        """Skip the delay before the next attempt of the run, or of each of its steps that is retrying.
 
-        It adds no try, and shortens no sleep. For a run that has failed, use `retry`.
+        It adds no attempt, and shortens no sleep. For a run that has failed, use `retry`.
+
+        If a child run is retrying, call this on the child, not on its parent.
 
         Args:
             by: who skips the delay. Default: `Client.person`.
@@ -590,6 +603,10 @@ class Execution(ExecutionRequests, Generic[R_co]):
         Approvals are kept too, except in a second retry, which requests them again like `fork`.
         It keeps its options, but takes a longer timeout from the deployed decorator, unless its start set one.
 
+        Rejected and undecided requests start over, without their votes. A wait for a message or a person that lost a
+        race opens again, and can win. A step that returned after a timeout or cancel, without having seen `cancelled`,
+        keeps its result if that was stored before the retry began.
+
         Example:
             ```python
             failed = await client.get(failed_run_id)
@@ -613,6 +630,9 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
         The new run requests the kept approvals again, unless one vote was enough and `by` may cast it. Kept steps
         that follow these approvals do not run again. Its options and timeout are those that a `retry` gets.
+
+        A fork repeats every later step with a new idempotency key, even one with ``at_most_once``, so it can pay twice.
+        Child runs with approvals are forked too, and ask again. Approvals of earlier chapters are not requested again.
 
         Example:
             ```python
@@ -657,6 +677,8 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
         `ask` is cancelled if another person answers first or the request expires. It is called again if the answer
         was rejected; `request.message` says why.
+
+        To handle requests concurrently, let `ask` start an asyncio task and return.
 
         Example:
             ```python

@@ -138,8 +138,8 @@ class Task(Workflow[P, R], Generic[P, R, C]):
 
         Example:
             ```python
-            run = send_receipt.delay(7)
-            print(run.result())  # receipt 7
+            execution = send_receipt.delay(7)
+            print(execution.result())  # receipt 7
             send_receipt.with_options(start_at=timedelta(hours=1)).delay(8)
             ```
 
@@ -212,6 +212,13 @@ def task(function: Any = None, /, **settings: Any) -> Any:
 
     Start it like any workflow. A direct call executes the function at once, without a run.
 
+    Put it above other decorators. If one of them injects a required argument, or one that cannot be stored, put `task`
+    on a plain function that calls the decorated one. In JSON input, ``*args`` is a list and ``**kwargs`` an object,
+    each under its parameter's name.
+
+    Even with ``keep=0``, a run stays for five seconds, so that callbacks and waiting callers get its result. Deletion
+    by ``keep`` leaves no audit record.
+
     Example:
         ```python
         @task(retry=3, timeout=60)
@@ -244,7 +251,7 @@ def task(function: Any = None, /, **settings: Any) -> Any:
         ignore_changes: a tuple of parameter names. If a deploy changes, adds or removes these arguments of a completed
             call, the call with the new value is skipped, and the old result stays. Unless that is harmless, as for a
             reworded text, use `Context.patched`.
-        step_limit: a `Limit` on how many tries of the function execute at once, or begin within a period, across all
+        step_limit: a `Limit` on how many attempts of the function execute at once, or begin within a period, across all
             workers.
         version: a string that is stored with each run. Default: none.
         title: a template that describes each run to people, such as ``"Refund {order.amount} EUR"``.

@@ -160,7 +160,7 @@ def step(function: Any = None, /, **options: Any) -> Any:
         idle_timeout: seconds, or a timedelta. An attempt also times out when it has neither saved a checkpoint nor
             reported progress for this long. Default: no limit.
         raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
-        at_most_once: if a crash, a timeout or a cancel cuts the step off, a person decides whether it runs again. Not
+        at_most_once: if a crash, a timeout or a cancel interrupts the step, a person decides whether it runs again. Not
             allowed with retries. Default: False.
         codec: a `StepCodec`, for results that pydantic cannot restore.
         process: run the step in a separate process, which can use another core and is killed on a timeout or a
@@ -170,8 +170,8 @@ def step(function: Any = None, /, **options: Any) -> Any:
         ignore_changes: a tuple of parameter names. If a deploy changes, adds or removes these arguments of a completed
             call, the call with the new value is skipped, and the old result stays. Unless that is harmless, as for a
             reworded text, use `Context.patched`.
-        limit: a `Limit` on how many tries execute at once, or begin within a period, across all workers. The wait for
-            it counts for the run's timeout, and not for the step's.
+        limit: a `Limit` on how many attempts execute at once, or begin within a period, across all workers. The wait
+            for it counts for the run's timeout, and not for the step's.
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 

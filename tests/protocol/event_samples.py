@@ -45,7 +45,7 @@ _KEY = {"idempotencyKey": "of the step, if it is not derived from its position"}
 _THREAD = {"thread": "identifies the thread", "step": "name of the step", "worker": "the worker that has the thread"}
 _THREAD_DATA = {"thread": f"{RUN}:3.1.2:1:1", "step": "charge", "worker": 7}
 _SPENT = {"usd, tokens": "what was spent"}
-_BEGAN = {"startedAt": "start of the last try"}
+_BEGAN = {"startedAt": "start of the last attempt"}
 _TITLE = {"title": "of the step, from `@step(title=...)`"}
 _ARGUMENTS = {"arguments": "of the step, shortened and without secrets, in the record of its first failure"}
 _PAUSED = {"paused": "microseconds for which the run had been paused by then"}
@@ -129,7 +129,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {
                 "wakeAt": "when its next timer is due, or null",
                 "undelivered": "true if the code may not have seen every recorded outcome",
-                "lost": "true if a database error may have cut off its steps",
+                "lost": "true if a database error may have interrupted its steps",
             },
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),
@@ -195,7 +195,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"key": "1", "name": "charge"},
         ),
         "step.queued": Sample(
-            "A try of the step waits for its limit.",
+            "An attempt of the step waits for its limit.",
             {
                 "limit": "name of the limit",
                 "reason": "`concurrency`, `rate` or `pause`, when the wait began",
@@ -204,17 +204,17 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"key": "1", "name": "buy_label", "data": {"limit": "carrier", "reason": "pause", "until": UNTIL}},
         ),
         "step.woken": Sample(
-            "It is the turn of a queued try. It begins if its limit still has room, and is otherwise queued again.",
+            "It is the turn of a queued attempt. It begins if its limit still has room, and is otherwise queued again.",
             {},
             {"key": "1", "name": "buy_label"},
         ),
         "step.spent": Sample(
-            "A try of a step has ended that called `current_step().spend`.",
+            "An attempt of a step has ended that called `current_step().spend`.",
             _SPENT,
             {"key": "1", "name": "ask_model", "data": {"usd": 0.12, "tokens": 4_200}},
         ),
         "steps.running": Sample(
-            "Steps have been running for half a second, report progress, or may be cut off.",
+            "Steps have been running for half a second, report progress, or may be interrupted.",
             {
                 "steps": "`key`, `name`, `title`, `attempt`, `startedAt`, `timeoutMs`, `idleTimeoutMs` and `progress` "
                 "of each"
@@ -224,9 +224,9 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         "step.retrying": Sample(
             "A step failed, and is retried.",
             {
-                "attempt": "number of the failed try",
+                "attempt": "number of the failed attempt",
                 "error": "`type` and `message`",
-                "until": "start of the next try, in microseconds since 1970",
+                "until": "start of the next attempt, in microseconds since 1970",
             }
             | _PAUSED
             | _ARGUMENTS
@@ -242,8 +242,8 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         "step.failed": Sample(
             "A step failed, and is not retried.",
             _ERROR
-            | {"attempts": "number of tries", "terminal": "true if a retry cannot help"}
-            | {"cutOff": "true if its last try was stopped or its process died"}
+            | {"attempts": "number of attempts", "terminal": "true if a retry cannot help"}
+            | {"cutOff": "true if its last attempt was stopped or its process died"}
             | {"retryAfterMs": "the delay of its `RetryLater`"}
             | {"raises, args, attributes, fields, text": "of an exception declared with `raises=`"}
             | {"failedIn": "the run in which it failed, if this run took the failure over"}
@@ -260,7 +260,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "type": "`step.completed` or `step.failed`",
                 "epoch, digest": "of the attempt and the arguments",
                 "result": "what it returned",
-                "finished": "true with a result; false if the step returned after its stop signal. Absent in old journals",
+                "finished": "true with a result; false if the step returned after its stop signal. May be absent",
             }
             | _TITLE,
             {

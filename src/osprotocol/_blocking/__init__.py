@@ -28,11 +28,15 @@ def blocking(*, detached: bool = False) -> BlockingClient:
     Otherwise it goes to the default database or server of `connect`, and a separate worker must execute the runs.
     Threads, greenlets and forked processes can share it, and you do not need to close it.
 
+    A handle stays bound to the database that it came from. Callbacks that you pass to a start run in a separate thread,
+    without your context variables. In uWSGI's master process, before the fork, each call connects and disconnects, so
+    such callbacks are not called.
+
     Example:
         ```python
-        runs = osprotocol.blocking()
-        run = runs.start(checkout, 7)
-        print(run.result())  # parcel 7
+        client = osprotocol.blocking()
+        execution = client.start(checkout, 7)
+        print(execution.result())  # parcel 7
         ```
 
     Args:
@@ -57,8 +61,8 @@ def start(workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> s
     Example:
         ```python
         run_id = osprotocol.start(checkout, 7)
-        run = osprotocol.blocking().get(run_id)  # later, or in another process
-        print(run.result())  # parcel 7
+        execution = osprotocol.blocking().get(run_id)  # later, or in another process
+        print(execution.result())  # parcel 7
         ```
 
     Args:

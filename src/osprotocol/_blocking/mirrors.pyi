@@ -198,6 +198,10 @@ class ClientMirror(Mirror):
     ) -> list[BulkResult]:
         """Cancel all runs that match a filter, including child runs, and return a result for each.
 
+        Parents are cancelled before their children, so a parent runs its cleanup and not its failure path. If a
+        parent's ``before_cancel`` vetoes, a child that matches the filter is still cancelled, unless you pass
+        ``children=False``.
+
         Args:
             reason: recorded with each run.
             by: who cancels. Default: `Client.person`.
@@ -234,6 +238,11 @@ class ClientMirror(Mirror):
         """Stop executing the runs of a queue until `resume_queue`. Running steps finish, and new runs wait.
 
         Logs a warning for each worker that may still begin steps, such as one of an earlier release.
+
+        The call waits up to three seconds for all workers to confirm the pause. A run that was started with ``queue=``
+        belongs to that queue, not to its workflow's. If other workflows share a concurrency limit with the paused runs,
+        the database scans the paused backlog for each of their runs. So give them separate limits if that backlog can
+        reach many tens of thousands.
 
         Args:
             name: the name of the queue.
@@ -287,6 +296,10 @@ class ClientMirror(Mirror):
 
         A child run is deleted with its parent, or on its own once the parent is in a later chapter. The runs that
         remain are logged with the reason: as a warning if you pass a label. ``keep=`` does not protect a run.
+
+        ``started`` does not find an existing run that a start returned because of its key or ``when_full="join"``. Nor
+        does it find a run that a step started from a thread without the step's context variables; `asyncio.to_thread`
+        passes them on. After a prune, a SQLite file shrinks, whereas PostgreSQL only reuses the space.
 
         Args:
             older_than: a time with a time zone, or a duration. A number is seconds.
@@ -595,6 +608,10 @@ class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co]):
     ) -> Any:
         """Call the run, and return its reply once that is durable. The run reads it with `Context.wait_for_call`.
 
+        If the run is already waiting for the call, it counts as read on arrival, even during a pause or without a
+        worker. A retry or fork may read the call again, but does not change its first reply. The timeout counts real
+        time, even in tests.
+
         Args:
             name: name of the call.
             value: what the run receives.
@@ -628,6 +645,10 @@ class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co]):
     def read_logs(self, after: int = 0, limit: int = limits.PAGE_SIZE) -> list[LogLine]:
         """Return log lines with a number above `after`, oldest first.
 
+        The log also has what the run's code writes with `logging`. By default, that is your own code's records from
+        ``INFO`` up, and a library's warnings and errors. An installed package counts as your code if it defines a
+        workflow, a task or a step. What a thread logs after its run has ended is left out.
+
         Args:
             after: the `number` of the last line that you have. Default: read from the start.
             limit: the most lines to return. Default: `PAGE_SIZE`, which is 200.
@@ -648,6 +669,9 @@ class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co]):
         """
     def stream(self, after: str | None = None) -> Iterator[StreamItem]:
         """Yield the run's parts, requests and their outcomes, published state and end, in order.
+
+        A request appears again after an edit or an invalid answer. Waits for messages and calls do not appear. A crash
+        of PostgreSQL can delete a run's last parts without a ``gap``.
 
         Survives a crash: every item and its cursor; parts only with ``@workflow(keep_stream=True)``.
 
@@ -682,9 +706,11 @@ class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co]):
             InvalidTransitionError: the run is not paused.
         """
     def retry_now(self, *, by: str | None = None) -> None:
-        """Skip the delay before the next try of the run, or of each of its steps that is retrying.
+        """Skip the delay before the next attempt of the run, or of each of its steps that is retrying.
 
-        It adds no try, and shortens no sleep. For a run that has failed, use `retry`.
+        It adds no attempt, and shortens no sleep. For a run that has failed, use `retry`.
+
+        If a child run is retrying, call this on the child, not on its parent.
 
         Args:
             by: who skips the delay. Default: `Client.person`.
@@ -716,6 +742,10 @@ class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co]):
         Approvals are kept too, except in a second retry, which requests them again like `fork`.
         It keeps its options, but takes a longer timeout from the deployed decorator, unless its start set one.
 
+        Rejected and undecided requests start over, without their votes. A wait for a message or a person that lost a
+        race opens again, and can win. A step that returned after a timeout or cancel, without having seen `cancelled`,
+        keeps its result if that was stored before the retry began.
+
         Args:
             again: retry the run even if it already has a `successor` from an earlier retry or fork.
             by: who retries. Default: `Client.person`.
@@ -729,6 +759,9 @@ class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co]):
 
         The new run requests the kept approvals again, unless one vote was enough and `by` may cast it. Kept steps
         that follow these approvals do not run again. Its options and timeout are those that a `retry` gets.
+
+        A fork repeats every later step with a new idempotency key, even one with ``at_most_once``, so it can pay twice.
+        Child runs with approvals are forked too, and ask again. Approvals of earlier chapters are not requested again.
 
         Args:
             after_step: key or unique name of the last step to keep. Default: keep only the input.
@@ -907,6 +940,9 @@ class ScheduleMirror(Mirror):
 
         Runs that already started do not start again, even if they were deleted; those are not in the result. Future
         times are left to the schedule. Unless the schedule allows overlap, the runs execute one after another.
+
+        The runs do not wait for other runs of the schedule. If they have a `Limit`, that alone decides how many execute
+        at once.
 
         Args:
             start: the start of the period. Needs a time zone.

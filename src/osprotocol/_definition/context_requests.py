@@ -82,6 +82,11 @@ class ContextRequests(ABC):
         approval reads ``.approved``, ``.outcome`` or ``.require`` further down. To ignore the verdict on purpose,
         assign the result: ``_ = await ctx.wait_for_approval(...)``.
 
+        An edit is validated like an input. Fields that the approver does not touch keep their exact values, and the
+        question keeps its text. If `edit` is a JSON Schema, its ``format`` keywords are not checked, and a ``$ref``
+        must point into the schema itself. If too few of the named approvers are left after exclusions, the call raises
+        `InvalidOptionError`.
+
         Example:
             ```python
             approval = await ctx.wait_for_approval("Refund order 7?", approvers=["ann"], timeout=timedelta(days=2))
@@ -155,6 +160,10 @@ class ContextRequests(ABC):
         timeout: float | timedelta | None = None,
     ) -> Any:
         """Ask a person for a value and wait for it. A waiting run needs no process.
+
+        An answer is first checked against the JSON Schema of the type, because the process that receives it may not
+        have your code. If your own validator then rejects it in the worker, the request reopens, and `request.message`
+        says why.
 
         Example:
             ```python

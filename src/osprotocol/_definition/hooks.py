@@ -36,6 +36,9 @@ def on_start(function: S, /) -> S:
     It is called in the caller's thread, with the `Workflow`. Child runs, and the runs that a run starts, inherit the
     labels. If it raises, nothing is started.
 
+    Labels from ``with_options`` override those of hooks, and are not inherited. A start whose idempotency key finds an
+    existing run leaves that run's labels as they are.
+
     Example:
         ```python
         @on_start
@@ -62,11 +65,13 @@ def on_start(function: S, /) -> S:
 
 
 def around_step(function: A, /) -> A:
-    """Decorate a generator function that wraps each try of each step and task that this process executes.
+    """Decorate a generator function that wraps each attempt of each step and task that this process executes.
 
     It gets the `CurrentStep`, and runs where the step does: in its thread, its process or its asyncio task. The
     ``yield`` returns the step's result or raises its exception, which the hook cannot suppress. If the hook raises, the
-    try fails. The first hook that was defined is the outermost. A replay calls none.
+    attempt fails. The first hook that was defined is the outermost. A replay calls none.
+
+    The hook runs outside the transaction of a transactional step.
 
     Example:
         ```python

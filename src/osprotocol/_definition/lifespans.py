@@ -30,6 +30,10 @@ def lifespan(function: F, /) -> F:
     step has ended. If it raises before the ``yield``, the worker does not start. Multiple lifespans are entered in the
     order in which they were defined, and exited in reverse order. A lifespan stores nothing.
 
+    A lifespan runs on the event loop, even if it is a plain ``def``. It cannot start runs, and steps do not see its
+    context variables. The processes of steps with ``process=True`` do not enter it. ``osp`` gives the code after the
+    ``yield`` 3 seconds beyond the grace period.
+
     Example:
         ```python
         @lifespan

@@ -95,12 +95,12 @@ class Step(Protocol[P, R_co]):
             timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`.
             idle_timeout: how long an attempt may go without a checkpoint or progress: seconds, or a timedelta.
             raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
-            at_most_once: whether a person decides if a step that was cut off runs again.
+            at_most_once: whether a person decides if a step that was interrupted runs again.
             codec: a `StepCodec`, for results that pydantic cannot restore.
             process: whether the step runs in a separate process.
             transaction: a SQLAlchemy session factory or the alias of a Django database, as in `step`.
             ignore_changes: the names of the parameters whose arguments a deploy may change, as in `step`.
-            limit: a `Limit` on how many tries execute at once, or begin within a period.
+            limit: a `Limit` on how many attempts execute at once, or begin within a period.
         """
 
 

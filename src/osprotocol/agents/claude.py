@@ -55,6 +55,14 @@ async def run_claude(
     The session runs as one step until it ends or a tool needs an approval. While people decide, the run needs no
     process. The next step then resumes the session, on any machine.
 
+    A session keeps the permission mode to which it has switched, as after an accepted plan, across approvals, crashes
+    and retries. Rules and directories that ``can_use_tool`` adds last only until the next approval or crash. If a file
+    changes while its edit waits, Claude rejects the edit, and another edit needs a new approval.
+
+    Claude resumes in its shell's last directory, so give external MCP servers absolute paths. Set ``CLAUDE_CONFIG_DIR``
+    unless the configuration is in ``~/.claude``. ``max_turns`` and ``max_budget_usd`` cover the whole session. After a
+    crash, the run's budget counts the tokens of the interrupted step, but not its dollars.
+
     Args:
         ctx: the context of the workflow.
         prompt: the prompt for Claude.

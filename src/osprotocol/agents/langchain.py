@@ -140,6 +140,12 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     the list of middleware, after those that choose a model. Outside a workflow, it has no effect, except that a
     tool that needs an approval raises an error.
 
+    Callback handlers are not called on replay. ``TranscriptChannel`` does not work with a checkpointer.
+
+    In `run_graph`, the agent's steps are ``NODE.model``, ``NODE.tools`` and one for each hook. There, `retry` covers
+    only the errors that middleware lets through, while `timeout` applies to each call of the model or a tool. Around a
+    call that needs an approval, middleware before `Durable` runs again on replay.
+
     Args:
         policy: rules for the tools, by name; see `consent`. Default: all tools are allowed.
         model: `retry`, `timeout`, `at_most_once` and `limit` for the model's steps, as a dict.

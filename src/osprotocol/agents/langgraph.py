@@ -64,6 +64,13 @@ async def run_graph(
     Each node, conditional edge and task is a step of the run, even in subgraphs. An ``interrupt()`` waits for a
     person's input, and a breakpoint for an approval. The graph needs no checkpointer.
 
+    A conditional edge is the step ``NODE.route``. Each attempt of a ``RetryPolicy`` is a step, and each delay a durable
+    sleep. The code of an entrypoint itself runs again on replay. A node must return data, or a client that it found in
+    the state. The sync nodes of all runs share asyncio's default executor, so make slow nodes async.
+
+    Approve and reject answer an ``interrupt()`` that has no schema, or ``response_schema=bool``. If you give them only
+    the ID of the run, an open approval gets the vote first. Bulk actions leave interrupts open.
+
     Args:
         ctx: the context of the workflow.
         graph: a compiled graph, or an entrypoint of the functional API. It is not changed.

@@ -69,6 +69,12 @@ async def run_agent(
     Each request to a model and each call of a tool is a step of the run, including those after handoffs and in agents
     used as tools. Calls that need an approval wait for people.
 
+    The steps are named ``AGENT.model`` and ``AGENT.TOOL``, after the starting agent, even after a handoff. A tool's
+    `timeout` excludes the time spent waiting for approval. Give an ``OpenAIConversationsSession`` its
+    ``conversation_id``. A replay repeats the tracing spans of agents and tools, but not those of model requests. The
+    first call in a process also runs a scripted agent named ``osprotocol probe``, which makes no request but may show
+    in your instrumentation.
+
     Args:
         ctx: the context of the workflow.
         agent: the agent. It stays unchanged.

@@ -33,6 +33,9 @@ class Allow(Rule):
 class Ask(Rule):
     """A rule for a tool: each call needs an approval.
 
+    If several patterns with `Ask` match a tool, the strictest applies. A rule that does not approve on timeout wins,
+    then the higher quorum, then named approvers. `rest_of_run` is offered only if all of them offer it.
+
     Attributes:
         config: who decides, and until when. Default: one person who may answer requests.
         message: the question. Default: ``Allow TOOL?``.

@@ -99,6 +99,15 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     approval wait for people. Outside a workflow, the agent creates no steps, and such calls are deferred, as usual in
     Pydantic AI.
 
+    The policy sees converted arguments: ``5``, not ``"5"``. It knows an output function by its own name or by that of
+    its ``ToolOutput``, and a rejection reaches the model as ``ModelRetry``. Patterns do not match an output tool that
+    only returns data. In code mode, the policy covers ``run_code`` and each tool that the code calls.
+
+    The actions of ``Choices`` in ``run(output_type=...)`` run again on replay, unless the policy names their output
+    tool. So does an output function while ``ctx.partial_output`` is true. The ``timeout`` of ``agent.run`` includes the
+    time spent waiting for people. To answer a ``HandleDeferredToolCalls`` handler that has a token, call
+    ``client.send(HANDLER_NAME, answer, key=token)``.
+
     Args:
         policy: rules for the tools and output functions, as for `consent`. Without it, they are allowed. A tool that
             requires approval by itself needs one person's approval, unless a rule names the tool.

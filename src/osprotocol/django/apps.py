@@ -25,7 +25,12 @@ _COMMANDS_THAT_CHECK = (["check"], ["osp"])
 
 
 class OSProtocolConfig(AppConfig):
-    """Applies the settings, and imports `workflows.py` and `tasks.py` of every app."""
+    """Applies the settings, and imports `workflows.py` and `tasks.py` of every app.
+
+    If one of these modules cannot be imported yet, it is imported again after the URLconf, so its side effects can
+    happen twice. With the app, sync callbacks such as ``on_failed`` run in the thread of the async ORM, and can use
+    models.
+    """
 
     name = "osprotocol.django"
     label = verbose_name = "osprotocol"

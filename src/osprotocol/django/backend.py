@@ -62,6 +62,10 @@ class Backend(tasks_api.BaseTaskBackend):
     """The backend for ``TASKS``. `manage.py osp worker` executes its tasks.
 
     Survives a crash: an enqueued task. One that was interrupted runs again; one that raised does not.
+
+    Arguments and return values are stored as JSON, so tuples become lists and keys become strings. `get_result` works
+    in every process that has imported the task, until the run is deleted. A cancelled task counts as ``FAILED``, and
+    sends no ``task_finished``. ``osp retry`` starts a new run, which has its own result.
     """
 
     supports_defer = True

@@ -55,7 +55,11 @@ class ValueNotFoundError(RunError):
 
 
 class UncommittedRunError(RunError):
-    """The run was started in a database transaction that is not committed."""
+    """The run was started in a database transaction that is not committed.
+
+    Until Django's ``atomic()`` block commits, the handle has only ``id`` and ``status``. With ``when_full="join"``, the
+    start may join another run, so read the ID after the commit.
+    """
 
     code = "uncommitted-run"
     _text = "run {run_id}: its transaction is not committed, or was rolled back; commit it before you await the run"

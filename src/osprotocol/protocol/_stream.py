@@ -11,6 +11,10 @@ from osprotocol.protocol.large import LargeValue
 class StreamItem(Wire):
     """An item of `Execution.stream`. Skip kinds that you do not know: a newer server may have more.
 
+    The data of a ``request`` has ``requestId``, ``kind``, ``prompt``, ``payload`` and ``schema``. That of an
+    ``outcome`` has ``requestId``, ``outcome``, and ``by`` if a person decided. That of ``end`` has ``status``, with
+    ``result``, ``error`` or ``reason``.
+
     Attributes:
         kind: ``part``, ``discard``, ``request``, ``outcome``, ``state``, ``gap`` or ``end``.
         data: plain JSON; for a part, what the step sent.

@@ -82,6 +82,10 @@ class Cancel(Options):
     ) -> None:
         """Choose what happens when a run is cancelled. Pass the result as ``cancel=``.
 
+        Sleeps count toward the time for cleanup. Waiting for a worker, for a free thread or process, or for attention
+        does not, and the time starts over afterward. If the cancel arrives during a `finally` block, that block gets
+        this time to finish, and outer handlers then get it again.
+
         Example:
             ```python
             cancel = Cancel("withdrawn by the author", graceful_timeout_ms=timedelta(minutes=1))

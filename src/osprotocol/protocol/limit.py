@@ -26,9 +26,9 @@ class Limit(Options):
     A run holds its slot until it ends, even while it waits for people. A child run needs no slot if a parent run holds
     one, but it counts as a start. Changing a workflow's limit also affects the runs that are already queued.
 
-    On a step, it counts tries instead of runs, across all workers, and tenants take turns. A try holds its slot while
-    its function executes. `name` defaults to the step's name, and must differ from the names of the limits of runs.
-    `key` gets the step's arguments, without ``self``. `when_full` does not apply.
+    On a step, it counts attempts instead of runs, across all workers, and tenants take turns. An attempt holds its slot
+    while its function executes. `name` defaults to the step's name, and must differ from the names of the limits of
+    runs. `key` gets the step's arguments, without ``self``. `when_full` does not apply.
 
     Survives a crash: the slots, and the queued runs and steps.
 
@@ -67,7 +67,11 @@ class Limit(Options):
         """Limit how many runs may be unfinished at once, how many may start within a period, or both.
 
         Pass the result as ``limit=``. Runs over the limit are queued, oldest first. A run holds its slot until it ends,
-        even while it waits for people. On a step, the limit counts tries instead of runs, across all workers.
+        even while it waits for people. On a step, the limit counts attempts instead of runs, across all workers.
+
+        Under a step's limit, tenants take turns. A tenant is the key of the run's own limit, or else the run's parent,
+        or else the run itself. With ``connection=``, ``join`` sees only committed runs and those of that transaction,
+        so two open transactions can each start a run. A start that joins there does not store its idempotency key.
 
         Example:
             ```python

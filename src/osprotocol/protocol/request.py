@@ -295,7 +295,10 @@ class Approval(Wire, Generic[T]):
 
     @property
     def people(self) -> tuple[str, ...]:
-        """Everyone who voted, or on whose behalf someone voted. Pass it as ``not_by`` to the next approval."""
+        """Everyone who voted, or on whose behalf someone voted. Pass it as ``not_by`` to the next approval.
+
+        People whose votes an edit of the payload has voided are left out.
+        """
         names = (
             name for response in self.responses for name in (response.by, response.on_behalf_of) if name is not None
         )

@@ -44,6 +44,10 @@ class RetryLater(Exception):
 
     The delay replaces the one from `Retry`. It counts as one of the retries.
 
+    It bypasses the ``should_retry`` of the step or workflow that raises it. If a step has no retries left, the
+    automatic retry of its workflow waits at least this long. A pause from `pause_limit` outlasts restarts and deploys;
+    to lift it, deploy the limit with another name.
+
     Example:
         ```python
         @task(retry=3)
@@ -58,7 +62,7 @@ class RetryLater(Exception):
 
     Args:
         after: the delay: seconds, or a timedelta.
-        pause_limit: during the delay, also hold back every other try that shares the step's limit and key, in any
+        pause_limit: during the delay, also hold back every other attempt that shares the step's limit and key, in any
             worker. This applies even if no retries are left. Without a limit on the step, it is an error. Default:
             False.
     """
@@ -127,6 +131,11 @@ class Retry(Options):
         on_retry: Callable[[Exception, int], Any] | None = None,
     ) -> None:
         """Choose how a failed step or run is retried. Pass the result as ``retry=``.
+
+        When a step's attempt fails, times out or is cancelled, its local variables are released before the retry, and
+        its thread is not reused. Hooks and ``should_retry`` run earlier, so they still see the variables. Close what
+        you open with ``with`` all the same, because an object in a reference cycle, such as a SQLAlchemy session, lives
+        until Python collects garbage.
 
         Example:
             ```python

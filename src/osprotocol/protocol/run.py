@@ -195,6 +195,14 @@ class RunOptions(Options, Generic[_R_contra]):
         Everything except functions is stored with the run. Callbacks in `Workflow.with_options` work only while the
         process that started the run is running. Callbacks in the decorator also work after a restart.
 
+        The callbacks of a workflow's decorator run on the event loop of a worker of the run's queue. A plain function
+        can start and read runs with `blocking`, but a call that waits, such as ``result()``, raises
+        `BlockingCallError`. The calls of two workers can overlap. While no such worker is alive, a client that has
+        imported the workflow and sees the change calls them, without the workers' `lifespan`.
+
+        A `should_retry`, `on_retry`, `before_cancel` or `on_timeout_callback` in the options of a single start replaces
+        the workflow's own only while the starting process executes the run. A client without a worker rejects them.
+
         Example:
             ```python
             options = RunOptions(retry=Retry(3), timeout=Timeout(ms=60_000), labels={"customer": "acme"})

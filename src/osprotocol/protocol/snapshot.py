@@ -80,14 +80,14 @@ class ErrorInfo(Wire):
 
 
 class Retrying(Wire):
-    """The last failed try of a run that keeps trying.
+    """The last failed attempt of a run that keeps trying.
 
     Attributes:
         step: the step that failed; None if an attempt of the whole run did.
         failures: how often it has failed.
         error: the last error.
         since: when the failures began.
-        next_at: when the next try is due. It is past while that try executes, or waits for a worker or a limit.
+        next_at: when the next attempt is due. It is past while that attempt executes, or waits for a worker or a limit.
     """
 
     step: str | None = None
@@ -148,7 +148,7 @@ class RunSnapshot(Wire):
         timeout_left_ms: milliseconds until the timeout, while its clock is stopped.
         spending: what the run has spent and may spend; None if it has no budget and has spent nothing.
         stuck: why the run does not continue, for example because no running worker has its workflow.
-        retrying: the last error and the next try, while the run or one of its steps retries.
+        retrying: the last error and the next attempt, while the run or one of its steps retries.
         error: why the run failed, or why the cleanup of a cancelled run did not finish.
         damaged: a description of the damage if the stored record is damaged, else None.
         excerpt: in a list of runs, the beginning of its arguments in one line, without secrets.

@@ -153,7 +153,12 @@ class _ApplicationRoute(ConnectedRoute):
 
 
 class BlockingClock:
-    """The virtual clock of the fixture ``osp``. It jumps by itself only while the test waits for a run."""
+    """The virtual clock of the fixture ``osp``. It jumps by itself only while the test waits for a run.
+
+    Times that an application computes from ``datetime.now()``, such as ``start_at``, are shifted to this clock if they
+    are within a month of the real time. Dates that you pass to ``osp`` itself are never shifted. The clock stands still
+    during a step, so a step cannot wait for a run that sleeps.
+    """
 
     def __init__(self, route: Route, clock: VirtualClock) -> None:
         self._route = route

@@ -57,7 +57,12 @@ class Verifier:
         )
 
     async def verify(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        """Like `testing.verify`, with these settings."""
+        """Like `testing.verify`, with these settings.
+
+        A step's result may vary, and parallel steps may finish in any order. The undos of a saga count as steps.
+        Without a `probe`, it misses side effects over a connection that was already open. It can also miss a global
+        variable that only one step function uses.
+        """
         # pytest omits frames with this variable from its tracebacks.
         __tracebackhide__ = True
         from osprotocol.testing.verification import Verification  # Imported here because it loads the engine.

@@ -39,6 +39,8 @@ async def reassign(
 
     For people who have left. On a server, this needs the role admin. Exclusions still apply, and each person still has
     one vote.
+
+    The exit code is 5 if a request cannot go to the new person. To undo it, reassign the requests back.
     """
     async with session.connect() as client:
         if request is not None:

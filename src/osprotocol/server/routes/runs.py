@@ -418,7 +418,7 @@ async def resume_run(run_id: str, state: RequestState, principal: Operator, call
 
 @router.post("/runs/{run_id}/retry-now", responses=responses_of(RunDetail, *_CONTROL_ERRORS))
 async def retry_run_now(run_id: str, state: RequestState, principal: Operator, call: ReasonCall) -> Response:
-    """Skip the delay before the next try of a run that is retrying."""
+    """Skip the delay before the next attempt of a run that is retrying."""
     return await _control_run(state, call, run_id, BulkBody(action="retry-now"))
 
 
