@@ -32,7 +32,7 @@
   answers: [tasks.md#delay-a-task]
 - question: How do I stay below an API's rate limit?
   keywords: rate limit
-  answers: [schedules.md#stay-below-an-apis-rate-limit, schedules.md#concurrency-limits-and-rate-limits]
+  answers: [rate-limits.md#stay-below-an-apis-rate-limit, rate-limits.md]
 - question: How do I use PostgreSQL?
   keywords: postgres
   answers: [engines.md#use-postgresql-postgres]
@@ -47,7 +47,7 @@
   answers: [deploy.md#run-it-with-docker]
 - question: How do I run steps in parallel?
   keywords: parallel
-  answers: [concepts.md#run-steps-in-parallel]
+  answers: [workflows.md#run-steps-in-parallel]
 - question: How do I stop a step that takes too long?
   keywords: timeout
   answers: [retries-and-timeouts.md#timeouts]
@@ -62,13 +62,13 @@
   answers: [sagas.md, sagas.md#undo-steps-after-a-failure-compensation]
 - question: How do I wait for three days?
   keywords: sleep
-  answers: [concepts.md#sleep-for-minutes-or-days]
+  answers: [workflows.md#sleep-for-minutes-or-days]
 - question: How do I send data to a running workflow?
   keywords: signal
   answers: [messages.md#send-a-message-signal-to-a-running-workflow]
 - question: How do I call one workflow from another?
   keywords: child workflow
-  answers: [concepts.md#child-workflows]
+  answers: [workflows.md#child-workflows]
 - question: How do I replace a step in a test?
   keywords: mock step
   answers: [testing.md#mock-a-step]
@@ -89,7 +89,7 @@
   answers: [retries-and-timeouts.md#find-failed-runs-dead-letter-queue]
 - question: How do I show a model's answer as it is written?
   keywords: stream tokens
-  answers: [streaming.md#stream-tokens-from-a-step]
+  answers: [progress.md#stream-tokens-from-a-step]
 - question: How do I report errors to Sentry?
   keywords: sentry
   answers: [logging.md#report-errors-to-sentry]
