@@ -241,7 +241,7 @@ def task(function: Any = None, /, **settings: Any) -> Any:
         idle_timeout: seconds, or a timedelta. An attempt also times out when it has neither saved a checkpoint nor
             reported progress for this long. Default: no limit.
         raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
-        at_most_once: if a crash, a timeout or a cancel cuts the step off, a person decides whether it runs again. Not
+        at_most_once: if a crash, a timeout or a cancel interrupts the step, a person decides whether it runs again. Not
             allowed with retries. Default: False.
         codec: a `StepCodec`, for results that pydantic cannot restore.
         process: run the step in a separate process, which can use another core and is killed on a timeout or a
