@@ -23,8 +23,11 @@ _FILES = "repository"
 _UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 UNLISTED = ("upgrading-from-0.1.md",)
 """Pages that only links lead to."""
-_UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md", "design.md", "storage-format.md")
-_FOR_CONTRIBUTORS = re.compile(r"(docgen|src|tests)/.*\.md")
+_REPEATED_PAGES = ("python.md", "http/shapes.md")
+"""The full Python reference has the same names, and three hits for one name would push the guides out of the search."""
+_PROJECT_PAGES = ("architecture.md", "changelog.md", "contributing.md", "design.md", "storage-format.md")
+_UNSEARCHED_PAGES = (*UNLISTED, *_REPEATED_PAGES, *_PROJECT_PAGES)
+_FOR_CONTRIBUTORS = re.compile(r"(benchmarks|docgen|src|tests)/.*\.md")
 _MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)\s]+(?=\))|(?<=<img src=\")[^\"]+")
