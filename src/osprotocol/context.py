@@ -337,9 +337,9 @@ class Context(ContextRequests):
         The new run is not a child run: it continues no matter how this run ends. It has the workflow's options,
         including those from ``with_options``, and counts as started by the people who started this run.
 
-        It is stored like a step, so a fork from an earlier point starts another run, and so does each chapter. An
-        idempotency key prevents that. If the new run outlives the `osprotocol.run` or ``osp run`` that started it, it
-        needs a worker.
+        It is stored like a step, so a fork from an earlier point starts another run, and so do each chapter and the
+        retry of a saga around it. An idempotency key prevents that. If the new run outlives the `osprotocol.run` or
+        ``osp run`` that started it, it needs a worker.
 
         Example:
             ```python
