@@ -75,4 +75,6 @@ def _path_of(found: object) -> str:
 
 
 def _entry(path: str, heading: str, **options: object) -> str:
+    if options.get("members") is False:
+        options["inherited_members"] = False  # or mkdocstrings shows all that it inherits, even private names
     return f"::: {path}\n    options: {json.dumps({'heading': heading, 'toc_label': heading, **options})}\n\n"
