@@ -168,6 +168,7 @@ guarantees.md#postgresql-under-faults: guarantees.md#how-this-is-tested
 guarantees.md#results: guarantees.md#how-this-is-tested
 guarantees.md#the-lab: guarantees.md#how-this-is-tested
 http-api.md#reference: http-api.md#routes
+http-api.md#start-a-run-and-get-its-result: http-api.md#start-a-workflow-over-http-and-get-its-result
 human-in-the-loop.md#approve-the-tool-calls-of-an-agent: agents/overview.md#tool-approval
 human-in-the-loop.md#how-names-are-matched: human-in-the-loop.md#prevent-self-approval-four-eyes-principle
 human-in-the-loop.md#let-approvers-change-the-payload: human-in-the-loop.md#let-approvers-edit-the-payload
