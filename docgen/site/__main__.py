@@ -15,6 +15,7 @@ from docgen.site import python_pages
 from docgen.site.checks import empty_blocks, problems_in
 from docgen.site.http_pages import with_shapes
 from docgen.site.pages import DOCS, ROOT, UNLISTED, Page, read_pages, with_linked_files
+from docgen.site.search import add_search
 
 FOLDER = ROOT / ".site"
 SOURCE, HTML = FOLDER / "source", FOLDER / "html"
@@ -68,6 +69,8 @@ def main() -> None:
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"  # ruff formats the signatures
     if subprocess.run(build, cwd=FOLDER, env=os.environ | {"PATH": path}, check=False).returncode != 0:
         problems.append("Zensical reported problems")
+    else:
+        add_search(HTML, [path.relative_to(SOURCE).as_posix() for path in SOURCE.rglob("*.md")])
     problems = problems or problems_in(HTML)
     if problems:
         sys.exit("\n".join(problems))

@@ -20,14 +20,8 @@ _PAGE_BY_DOCUMENT = {
     "CHANGELOG.md": "changelog.md",
 }
 _FILES = "repository"
-_UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 UNLISTED = ("upgrading-from-0.1.md",)
 """Pages that only links lead to."""
-_REPEATED_PAGES = ("python.md", "http/shapes.md")
-"""The full Python reference has the same names, and three hits for one name would push the guides out of the search."""
-_PROJECT_PAGES = ("architecture.md", "changelog.md", "contributing.md", "design.md", "storage-format.md")
-_UNSEARCHED_PAGES = (*UNLISTED, *_REPEATED_PAGES, *_PROJECT_PAGES)
-_FOR_CONTRIBUTORS = re.compile(r"(benchmarks|docgen|src|tests)/.*\.md")
 _MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)\s]+(?=\))|(?<=<img src=\")[^\"]+")
@@ -90,8 +84,6 @@ def with_linked_files(pages: dict[str, Page]) -> dict[str, str]:
     while pending:
         name, page = pending.popitem()
         texts[name] = _as_python_markdown(replace_links(page.text, partial(target_of, name=name, origin=page.origin)))
-        if name in _UNSEARCHED_PAGES or _FOR_CONTRIBUTORS.fullmatch(page.origin):
-            texts[name] = _UNSEARCHED + texts[name]
     return texts
 
 
@@ -101,12 +93,12 @@ def _page_of(file: str) -> Page:
     if path.is_file():
         return Page(_read(path), file)
     names = sorted(one.name for one in path.iterdir() if not one.name.startswith(("_", ".")))
-    return Page(f"{_UNSEARCHED}# `{file}/`\n\n" + "".join(f"- [{one}]({one})\n" for one in names), f"{file}/.")
+    return Page(f"# `{file}/`\n\n" + "".join(f"- [{one}]({one})\n" for one in names), f"{file}/.")
 
 
 def _listing_of(file: str) -> str:
     language, fence = _LANGUAGE_BY_SUFFIX.get(Path(file).suffix, "text"), "`" * 8  # longer than any in the file
-    return f"{_UNSEARCHED}# `{file}`\n\n{fence}{language}\n{_read(ROOT / file)}\n{fence}\n"
+    return f"# `{file}`\n\n{fence}{language}\n{_read(ROOT / file)}\n{fence}\n"
 
 
 def _as_python_markdown(text: str) -> str:

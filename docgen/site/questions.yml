@@ -93,3 +93,64 @@
 - question: How do I report errors to Sentry?
   keywords: sentry
   answers: [logging.md#report-errors-to-sentry]
+# For these, the page is enough.
+- question: I just installed it. What is the smallest example I can run to see a workflow survive a crash?
+  keywords: quickstart
+  answers: [tutorial.md]
+- question: Can my functions be async def, and can I mix them with ordinary blocking ones?
+  keywords: async await
+  answers: [concepts.md]
+- question: Can I pass a Pydantic model, a dataclass or a datetime as an argument, or does it have to be plain JSON?
+  keywords: serialize pydantic arguments
+  answers: [values.md]
+- question: What do I add to my Django settings so that workers find my tasks and can use my models?
+  keywords: django setup
+  answers: [django.md]
+- question: We have about forty Celery tasks. Can I move them over a few at a time while both systems run?
+  keywords: migrate from celery
+  answers: [port-from-celery.md]
+- question: How do I tell a manager by email or Slack that something is waiting for their approval?
+  keywords: notify approver slack
+  answers: [notifications.md]
+- question: How do I put the web console behind a login so that only our staff can open it?
+  keywords: console authentication
+  answers: [security.md]
+- question: Our Node service needs to kick off a workflow. Which HTTP request does it send?
+  keywords: start workflow http
+  answers: [http-api.md]
+- question: Some errors, like a declined card, will never succeed. How do I fail at once without more attempts?
+  keywords: non-retryable error
+  answers: [retries-and-timeouts.md]
+- question: A workflow failed halfway because of a bug that I have now fixed. Can I continue it from the step that failed?
+  keywords: resume failed run
+  answers: [retries-and-timeouts.md]
+- question: How do I find all the runs that belong to one order number when support asks me about it?
+  keywords: search runs
+  answers: [console.md]
+- question: Where do my log lines go, and can I get the run's id onto each of them?
+  keywords: logging run id
+  answers: [logging.md]
+- question: Can I export the backlog and the failure counts to Prometheus for our Grafana dashboards?
+  keywords: prometheus metrics
+  answers: [monitoring.md]
+- question: Arguments and results sometimes hold API keys. Can I keep them from being stored in plain text?
+  keywords: encrypt secrets
+  answers: [retention.md]
+- question: How do I stop an AI agent from looping forever and running up a huge model bill?
+  keywords: agent cost limit
+  answers: [agents/overview.md]
+- question: Should this be a task, a step or a workflow?
+  keywords: task vs step
+  answers: [concepts.md]
+- question: How do I give a step a database session?
+  keywords: database session
+  answers: [resources.md]
+- question: How many workers do I need?
+  keywords: worker sizing
+  answers: [workers.md]
+- question: What happens when I cancel a run?
+  keywords: cancel workflow
+  answers: [workflows.md]
+- question: What must I do before production?
+  keywords: production checklist
+  answers: [deploy.md]

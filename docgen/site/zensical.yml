@@ -7,7 +7,7 @@ use_directory_urls: false
 extra_css: [site.css]
 theme:
   font: false
-  features: [content.code.copy, navigation.footer, navigation.tabs, navigation.top, search.highlight]
+  features: [content.code.copy, navigation.footer, navigation.tabs, navigation.top]
   palette:
     - {media: "(prefers-color-scheme: light)", scheme: default, toggle: {icon: lucide/sun, name: Switch to dark mode}}
     - {media: "(prefers-color-scheme: dark)", scheme: slate, toggle: {icon: lucide/moon, name: Switch to light mode}}
@@ -24,7 +24,7 @@ markdown_extensions:
       # The anchors that GitHub makes, which the documents link to.
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
 plugins:
-  - search
+  - search: {enabled: false} # search.py adds another
   - mkdocstrings:
       handlers:
         python:

@@ -1,12 +1,13 @@
 """Types the keywords of docgen/site/questions.yml into the search of the built site: `make test-search`."""
 
 import argparse
+import re
 import sys
 import threading
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from urllib.parse import quote_plus, urlsplit
+from urllib.parse import urlsplit
 
 import yaml
 from playwright.async_api import expect
@@ -16,7 +17,7 @@ from tests.browser.house import House, find_browser
 
 ROOT = Path(__file__).resolve().parents[2]
 QUESTIONS = yaml.safe_load((ROOT / "docgen" / "site" / "questions.yml").read_text(encoding="utf-8"))
-HITS, REQUIRED = 5, 29
+HITS, REQUIRED = 3, len(QUESTIONS) - 2
 
 
 class QuietHandler(SimpleHTTPRequestHandler):
@@ -24,28 +25,29 @@ class QuietHandler(SimpleHTTPRequestHandler):
         pass
 
 
-async def first_hits(page, keywords):
-    """Return the first hits, such as `tasks.md#debounce`."""
-    box, hits = page.get_by_role("combobox"), page.get_by_role("option")
-    for query in ("osprotocol", keywords):  # the first always has hits, so an empty list belongs to the second
-        await box.fill(query)
-        await expect(hits.and_(page.locator(f':not([href*="?h={quote_plus(query)}"])'))).to_have_count(0)
-        if query != keywords:
-            await hits.first.wait_for()
-    links = map(urlsplit, await hits.evaluate_all("hits => hits.map(hit => hit.href)"))
-    return [f"{link.path[1:].removesuffix('.html')}.md#{link.fragment}".rstrip("#") for link in links][:HITS]
+async def first_hits(page, url, keywords):
+    """Return the links of each of the first results: its page and sections, such as `tasks.md#debounce`."""
+    await page.goto(url)
+    await page.locator("pagefind-modal-trigger button").click()
+    await page.locator("pagefind-input input").fill(keywords)
+    await expect(page.locator("pagefind-summary")).to_contain_text(re.compile(r"results? for"))
+    hits = []
+    for result in (await page.locator("pagefind-results > ul > li").all())[:HITS]:
+        await result.locator("a").first.wait_for()
+        links = map(urlsplit, await result.locator("a").evaluate_all("links => links.map(link => link.href)"))
+        hits.append(
+            [f"{Path(link.path[1:] or 'index').with_suffix('.md')}#{link.fragment}".rstrip("#") for link in links]
+        )
+    return hits
 
 
 async def count_answered(browser, url):
-    page = await browser.new_page()
+    page = await browser.new_page(viewport={"width": 1280, "height": 1200})  # only visible results are loaded
     page.set_default_timeout(PATIENCE_MS)
-    await page.goto(url)
-    await page.get_by_role("combobox", include_hidden=True).wait_for(state="attached")
-    await page.locator(".md-search__button").click()
     answered = 0
     for question in QUESTIONS:
-        hits = await first_hits(page, question["keywords"])
-        if set(hits) & set(question["answers"]):
+        hits = await first_hits(page, url, question["keywords"])
+        if set().union(*hits) & set(question["answers"]):
             answered += 1
         else:
             print(f"{question['keywords']!r} finds only {hits}")  # noqa: T201

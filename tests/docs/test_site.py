@@ -8,6 +8,7 @@ from docgen.site import python_pages
 from docgen.site.checks import empty_blocks, problems_in
 from docgen.site.http_pages import with_shapes
 from docgen.site.pages import ROOT, Page, with_linked_files
+from docgen.site.search import KEYWORDS, with_search
 
 
 def problems_of(folder, html):
@@ -51,6 +52,27 @@ def test_a_route_links_to_the_fields_of_its_response():
     pages = with_shapes({"http/runs.md": Page("Responses: 200 RunDetail.", "docs/http/runs.md")})
     assert pages["http/runs.md"].text == "Responses: 200 [RunDetail](shapes.md#rundetail)."
     assert "## RunDetail\n" in pages["http/shapes.md"].text
+
+
+THEMED = '<head></head><div class="md-header__source"></div><article class="md-content__inner"></article>'
+
+
+@pytest.mark.parametrize(("page", "is_indexed"), [("tasks.md", True), ("repository/tests/README-md.md", False)])
+def test_the_search_covers_the_manual_but_not_the_files_for_contributors(page, is_indexed):
+    assert ("data-pagefind-body" in with_search(THEMED, page)) == is_indexed
+
+
+def test_a_page_in_a_folder_loads_the_search_from_the_root_of_the_site():
+    assert 'src="../pagefind/' in with_search(THEMED, "agents/overview.md")
+
+
+def test_a_theme_without_room_for_the_search_fails_the_build():
+    with pytest.raises(ValueError, match="md-header__source"):
+        with_search("<head></head>", "tasks.md")
+
+
+def test_keywords_belong_to_pages_that_exist():
+    assert [page for page in KEYWORDS if not (ROOT / "docs" / page).is_file()] == []
 
 
 @pytest.mark.parametrize("module", ["claude", "langchain", "langgraph", "openai", "pydantic_ai"])
