@@ -30,7 +30,7 @@ port-from-celery.md: migrate migration convert replace equivalent canvas
 webhooks.md: callback inbound outbound external event trigger hmac signature verify
 agents/overview.md: ai llm cost spend budget loop max iterations guardrail human approval
 deploy.md: production hosting install container k8s helm heroku nginx https tls ssl service
-workers.md: run start process scale scaling horizontal multiple machines throughput capacity hot reload autoreload embedded in-process
+workers.md: run start process scale scaling horizontal multiple machines throughput capacity hot reload autoreload embedded in-process crash recovery killed oom failover lease
 engines.md: database storage backend location path file connection string dsn postgres mysql redis tables pool high availability
 security.md: authentication auth login authorization permissions rbac access control api key token secrets sensitive redact mask encrypt encryption pii audit trail multi-tenant
 sign-in.md: sso login authentication oauth oidc openid saml ldap google okta
