@@ -7,7 +7,7 @@ tasks.md: background job enqueue schedule later eta countdown unique dedupe dedu
 retries-and-timeouts.md: error exception handling failure permanent fatal max attempts resume restart rerun redrive reset recover continue manually dlq deadline heartbeat
 schedules.md: recurring periodic interval crontab beat daily overlap catch up catchup skip disable dst dynamic expiry ttl
 rate-limits.md: throttle quota semaphore mutex lock singleton exclusive serial order per user tenant parallelism max concurrent backpressure bulk
-messages.md: signal external event wait update query state pubsub correlation
+messages.md: signal external event wait update query state pubsub correlation infinite endless polling history size
 sagas.md: compensation compensate rollback revert distributed transaction
 values.md: serialize serialization json pickle encoder pydantic dataclass datetime decimal arguments input output payload size large file binary validation
 resources.md: dependency injection context config settings secrets orm sqlalchemy requests httpx startup initialize global exactly once
@@ -28,7 +28,7 @@ blocking-client.md: sync synchronous jupyter ipython threads script event loop
 celery.md: migrate migration gradual incremental coexist side by side redis rabbitmq broker compatibility
 port-from-celery.md: migrate migration convert replace equivalent canvas
 webhooks.md: callback inbound outbound external event trigger hmac signature verify
-agents/overview.md: ai llm cost spend budget loop max iterations guardrail human approval
+agents/overview.md: ai llm cost spend budget loop max iterations guardrail human approval provider ollama
 deploy.md: production hosting install container k8s helm heroku nginx https tls ssl service
 workers.md: run start process scale scaling horizontal multiple machines throughput capacity hot reload autoreload embedded in-process crash recovery killed oom failover lease
 engines.md: database storage backend location path file connection string dsn postgres mysql redis tables pool high availability

@@ -154,3 +154,93 @@
 - question: What must I do before production?
   keywords: production checklist
   answers: [deploy.md]
+- question: Where does it put the SQLite file, and how do I point it somewhere else?
+  keywords: sqlite file location
+  answers: [engines.md]
+- question: Can I run the worker inside my own script instead of starting a second process?
+  keywords: embedded worker
+  answers: [workers.md]
+- question: Can the worker restart by itself when I edit my code during development?
+  keywords: auto reload
+  answers: [workers.md]
+- question: My task needs current_app. How do I get the Flask application context inside it?
+  keywords: flask app context
+  answers: [flask.md]
+- question: Is it safe to call datetime.now(), random or uuid4 in the body of a workflow?
+  keywords: random uuid in workflow
+  answers: [concepts.md]
+- question: How do I make sure only one job at a time touches a given account, while other accounts carry on?
+  keywords: concurrency per key
+  answers: [rate-limits.md]
+- question: Can the reviewer fill in a form or correct the amount, rather than only say yes or no?
+  keywords: approval form fields
+  answers: [human-in-the-loop.md]
+- question: An auditor wants to know who approved a refund and when. Where is that recorded?
+  keywords: audit trail
+  answers: [security.md]
+- question: If a worker is killed for running out of memory, how long until another one takes over its work?
+  keywords: worker crash recovery
+  answers: [workers.md]
+- question: The server was down when a scheduled job was due. Does it run late or get skipped?
+  keywords: missed schedule catch up
+  answers: [schedules.md]
+- question: I have to enqueue 50,000 jobs from a CSV. Is there a faster way than one call for each?
+  keywords: bulk enqueue
+  answers: [rate-limits.md]
+- question: How do I make my AI agent ask a person before it calls a dangerous tool?
+  keywords: agent tool approval
+  answers: [agents/overview.md, agents/pydantic-ai.md]
+- question: How do I back up the database while workers are running, and what happens when I restore it?
+  keywords: backup restore
+  answers: [retention.md]
+- question: Our PostgreSQL sits behind PgBouncer in transaction mode. Will that work?
+  keywords: pgbouncer
+  answers: [engines.md]
+- question: How do I serve the web console behind nginx under a path like /ops?
+  keywords: console reverse proxy
+  answers: [deploy.md]
+- question: Which Python versions and operating systems does it support, and does it run on Windows?
+  keywords: windows support
+  answers: [installation.md]
+- question: How do I create the tables, and update them when a new release of the library changes them?
+  keywords: schema migrations
+  answers: [upgrading.md]
+- question: How can my code find out the id of the current run and which attempt it is on?
+  keywords: current run id
+  answers: [python/inside-a-step.md]
+- question: How do I run some code, such as posting to Slack, whenever a task fails for good?
+  keywords: on failure hook
+  answers: [hooks.md]
+- question: Can I pause all work on a queue during maintenance and turn it back on later?
+  keywords: pause queue
+  answers: [on-call.md]
+- question: My step produces a 200 MB file. How large can a result be, and where should big data go?
+  keywords: large payload size limit
+  answers: [limits.md]
+- question: Can each of my customers have their own schedule, created at run time from my app?
+  keywords: dynamic schedules
+  answers: [schedules.md]
+- question: How do I give Kubernetes a liveness probe for the worker?
+  keywords: worker health check
+  answers: [monitoring.md]
+- question: Can I see a workflow's steps as traces in OpenTelemetry, linked to the web request that started it?
+  keywords: opentelemetry tracing
+  answers: [logging.md]
+- question: My tasks are CPU heavy. Do they run in threads or in processes, and can I use all the cores?
+  keywords: cpu bound processes
+  answers: [processes.md]
+- question: How do I stop the person who asked for something from approving their own request?
+  keywords: self approval
+  answers: [human-in-the-loop.md]
+- question: Can I use the agents with a local model served by Ollama?
+  keywords: ollama local model
+  answers: [agents/overview.md]
+- question: I am getting "database is locked" errors on SQLite. What do I do?
+  keywords: database is locked
+  answers: [troubleshooting.md]
+- question: My workflow loops forever polling something. Will its history grow without bound?
+  keywords: infinite loop history
+  answers: [messages.md]
+- question: A task leaks memory. Can the worker be recycled after a number of tasks?
+  keywords: memory leak restart worker
+  answers: [processes.md]

@@ -151,7 +151,7 @@ class ClientMirror(Mirror):
         """Send a message to all runs that wait for it with `Context.wait_for_message`.
 
         Returns the number of waiting runs that received it. The message is also kept for runs that wait for it later:
-        for at least seven days, and for as long as one of them can be retried.
+        for at least seven days, and then as long as any earlier run is unfinished, failed or cancelled.
 
         Args:
             name: name of the message, for example ``"payment"``.

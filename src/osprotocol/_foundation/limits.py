@@ -20,7 +20,7 @@ IDEMPOTENCY_KEY_CHARACTERS: Final = 256
 VALUE_BYTES: Final = 64 * 1_048_576
 """An input, a result, an answer or a message, as JSON."""
 ITERATOR_BYTES: Final = 128 * 1_048_576
-"""The objects that the iterators in one value yield and that cannot be held compressed, in memory."""
+"""Memory for the items of the iterators in one value, if those items cannot be compressed."""
 PAYLOAD_BYTES: Final = 1_048_576
 """The payload of a request, an answer to an attention request or the input of a schedule, as JSON."""
 TEXT_CHARACTERS: Final = 16_384
