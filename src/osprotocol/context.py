@@ -286,9 +286,9 @@ class Context(ContextRequests):
 
         Failures work as in `gather`. A retry of the run repeats only the failed items.
 
-        The error of a failed item has a note with its index and an excerpt of its argument, as in ``item [27]:
-        path=part27.csv``. If `fn` is a workflow with further arguments, type checkers need ``partial(fn, ctx,
-        argument)``.
+        The error of a failed item has a note with its index and an excerpt of its argument, as in
+        ``item [27]: path=part27.csv``. If `fn` is a workflow with further arguments, type checkers need
+        ``partial(fn, ctx, argument)``.
 
         Example:
             ```python
