@@ -7,7 +7,7 @@ import pytest
 from osprotocol import Retry, RetryLater, current_step, step, testing
 from osprotocol.errors import StepFailedError, TerminalError
 from tests.runtime.connected import connected
-from tests.runtime.sagas.effects import deploy, done, forget, gate, held, keys, note, outage, start
+from tests.runtime.sagas.effects import broken, deploy, done, forget, gate, held, keys, note, outage, start
 
 __all__ = ["forget"]
 
@@ -60,6 +60,25 @@ async def in_a_saga(ctx):
         await upload(ctx)
 
 
+async def waiting_saga(ctx):
+    async with ctx.saga() as saga:
+        saga.undo(note, "undo")
+        await ctx.sleep(0.5)
+
+
+def beside_a_saga(code):
+    return lambda ctx: ctx.gather(code(ctx), waiting_saga(ctx))
+
+
+async def raising_in_a_later_saga(ctx):
+    [error] = await ctx.gather(upload(ctx), return_exceptions=True)
+    await ctx.step(note, "close")
+    async with ctx.saga() as saga:
+        saga.undo(note, "undo")
+        if error is not None:
+            raise error
+
+
 async def after_the_outage(client, code, *, is_manual=False, retry=ONCE, **options):
     """Return the retry of a run whose first attempt has met an outage of everything but undos."""
     outage.update(("upload", "close", "outer", "fallback"))
@@ -92,6 +111,42 @@ async def test_one_retry_does_the_work(client, shape, is_manual):
     run = await after_the_outage(client, SHAPES[shape], is_manual=is_manual)
     assert (run.status, run.attempt) == ("completed", 1 if is_manual else 2)
     assert (done.count("upload"), done.count("close")) == (1, 1)
+
+
+@pytest.mark.parametrize("is_manual", [False, True], ids=["automatic", "manual"])
+@pytest.mark.parametrize("code", [beside_a_saga(closing(upload)), raising_in_a_later_saga], ids=["beside", "around"])
+@connected
+async def test_a_saga_that_the_replayed_failure_rolls_back_is_no_new_failure(client, code, is_manual):
+    run = await after_the_outage(client, code, is_manual=is_manual)
+    await client.clock.advance(1)
+    assert ((await run.refresh()).status, run.attempt) == ("completed", 1 if is_manual else 2)
+    assert (done.count("upload"), done.count("close")) == (1, 1)
+
+
+@connected
+async def test_a_stopped_saga_does_not_keep_an_attempt_going(client):
+    async def code(ctx):
+        async with ctx.saga() as saga:
+            [error] = await ctx.gather(upload(ctx), return_exceptions=True)
+            saga.undo(note, "keep")  # After this, no retry repeats the upload.
+        await ctx.step(note, "close")
+        assert done.count("undo") < 5
+        raise error
+
+    run = await after_the_outage(client, beside_a_saga(code))
+    assert (run.status, done) == ("failed", ["undo", "close", "undo"])
+
+
+@connected
+async def test_a_new_failure_beside_the_replayed_one_uses_up_the_attempt(client):
+    async def failing_cleanup(ctx):
+        try:
+            await ctx.sleep(5)
+        finally:
+            await ctx.step(broken)
+
+    run = await after_the_outage(client, lambda ctx: ctx.gather(closing(upload)(ctx), failing_cleanup(ctx)))
+    assert (run.status, done) == ("failed", ["close"])
 
 
 @connected

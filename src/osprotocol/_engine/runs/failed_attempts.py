@@ -76,7 +76,9 @@ def _prepare_records(transaction: Transaction, key: int, history: History, plan:
             transaction.log(LogRow(key, transaction.now, "warning", text, transaction.state(key).attempt))
 
 
-def plan_again(key: int, epoch: int, causes: Sequence[str], not_before: int, transaction: Transaction) -> bool:
+def plan_again(
+    key: int, epoch: int, causes: Sequence[str], replayed: Sequence[str], not_before: int, transaction: Transaction
+) -> bool:
     """Restart the current attempt with a new plan, because it has only replayed the failure of an earlier attempt.
 
     The failed work is then executed again without using up an attempt. This cannot loop, because each new plan forgets
@@ -85,7 +87,8 @@ def plan_again(key: int, epoch: int, causes: Sequence[str], not_before: int, tra
     Args:
         key: the key of the run.
         epoch: the epoch of the worker's claim.
-        causes: the positions of the replayed failures.
+        causes: the positions of the replayed failures, and of the sagas that they have rolled back.
+        replayed: those of the `causes` that an earlier attempt has recorded.
         not_before: when the delay that a `RetryLater` among those failures has requested ends.
         transaction: the commit that releases the run for its next pass.
 
@@ -98,7 +101,7 @@ def plan_again(key: int, epoch: int, causes: Sequence[str], not_before: int, tra
     history = read_journal(transaction.journal(key))
     plan = plan_retry(history, causes, is_automatic=True)
     # Only failures that the new plan forgets are executed again. Without any, another pass would end the same way.
-    to_repeat = [history.recorded[cause] for cause in causes if cause in plan.forgotten]
+    to_repeat = [history.recorded[cause] for cause in replayed if cause in plan.forgotten]
     if not to_repeat or rollbacks.obstacle_to_retry(transaction, history, plan) is not None:
         return False
     text = f"the failure of {to_repeat[0].description} was only replayed, so this attempt now tries that work again"

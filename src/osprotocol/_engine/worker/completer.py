@@ -20,7 +20,7 @@ code raised has none. `attempt.eviction.leave(None)` unwinds the code without a 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -150,30 +150,31 @@ class Completer:
         if isinstance(error, RetryLater) and error.pause_limit and not causes:
             failure = error = _misplaced_pause_error(attempt, error)
         is_retryable = None  # It stays None unless it is needed here, because asking may call ``should_retry``.
-        if replayed := replayed_failures(attempt, causes):
+        if replayed := replayed_failures(attempt, error):
             is_retryable = await self._is_retryable(attempt, failure)
             if is_retryable and await self._plan_again(attempt, failure, replayed):
                 return
             if not is_retryable:
-                text = f"this retry has only replayed the failure of {replayed[0].description}, which is not retryable"
+                first, *_ = replayed.values()
+                text = f"this retry has only replayed the failure of {first.description}, which is not retryable"
                 attempt.claim.warn_once(f"{text}; another retry by hand executes that work")
         command = await self._build_fail_command(attempt, failure, is_retryable)
         self.errors_by_run[attempt.claim.key] = error
         self._finish(attempt, command, causes)
 
-    async def _plan_again(self, attempt: Attempt, error: Exception, replayed: Sequence[Recorded]) -> bool:
+    async def _plan_again(self, attempt: Attempt, error: Exception, replayed: Mapping[str, Recorded]) -> bool:
         """Release the run for another pass of the same attempt, which executes the work whose failure was replayed.
 
         Returns:
             Whether the run was released. If not, the caller must record the failure.
         """
         claim, committed = attempt.claim, self._host.loop.create_future()
-        failed_at = max(record.last.at for record in replayed)
+        failed_at = max(record.last.at for record in replayed.values())
         not_before = failed_at + (_requested_delay_ms(attempt, error) or 0) * US_PER_MS
         # Readers of the run's stream and log must have all of this pass's output before they see its end.
         self._host.running.parts.store_end_markers()
         self._logs.flush()
-        plan = partial(plan_again, claim.key, claim.epoch, causes_of(error), not_before)
+        plan = partial(plan_again, claim.key, claim.epoch, causes_of(error), tuple(replayed), not_before)
         if claim.state.chapter_length > SHORT_JOURNAL_EVENTS:
             # `plan_again` reads the long journal, so the commit moves to the writer's thread.
             self._host.writer.expect_large()

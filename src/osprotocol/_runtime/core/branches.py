@@ -552,7 +552,15 @@ def _own_frames(branch: Branch) -> Iterable[FrameType]:
     return frames_of_workflow(branch.coroutine) if branch.parent is None else frames_of(branch.code)
 
 
-def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
+class StoppedBranchFailures(set[str]):
+    """The positions of the failed operations with which stopped branches have ended in this pass.
+
+    They tell the failures under `RELATED_POSITIONS` from the sagas there. The exception cannot carry this, because its
+    attributes are part of the fingerprint of a step that receives it.
+    """
+
+
+def causes_of(error: BaseException, seen: set[int] | None = None, *, with_related: bool = True) -> list[str]:
     """Return the positions of the failed steps, child runs or inputs that led to an error.
 
     The search follows the chain of causes to the first exception that has a position. For an exception group, it
@@ -563,6 +571,7 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
         error: the error that the code raised.
         seen: the ids of the exceptions to skip. A member that was raised again leads back to its group, so the search
             would otherwise never end.
+        with_related: whether to add the positions under `RELATED_POSITIONS`.
     """
     seen = set() if seen is None else seen
     current: BaseException | None = error
@@ -571,11 +580,16 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
         seen.add(id(current))
         # The runtime sets this attribute on the error that a failed operation raises in the code.
         position: str | None = getattr(current, "__osp_position__", None)
-        related_positions += vars(current).get(RELATED_POSITIONS, ())
+        if with_related:
+            related_positions += vars(current).get(RELATED_POSITIONS, ())
         if position is not None:
             return list(dict.fromkeys((position, *related_positions)))
         if isinstance(current, BaseExceptionGroup):
-            member_positions = [position for member in current.exceptions for position in causes_of(member, seen)]
+            member_positions = [
+                position
+                for member in current.exceptions
+                for position in causes_of(member, seen, with_related=with_related)
+            ]
             if member_positions:
                 return list(dict.fromkeys((*member_positions, *related_positions)))
         current = current.__cause__ or (None if current.__suppress_context__ else current.__context__)

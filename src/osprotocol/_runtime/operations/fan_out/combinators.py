@@ -27,7 +27,14 @@ from osprotocol._lifecycle.formats import STOPPED_WORK
 from osprotocol._lifecycle.positions import next_position
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
-from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch, BranchGroup, Join, causes_of
+from osprotocol._runtime.core.branches import (
+    RELATED_POSITIONS,
+    Branch,
+    BranchGroup,
+    Join,
+    StoppedBranchFailures,
+    causes_of,
+)
 from osprotocol._runtime.core.groups import stop_group
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE
@@ -289,6 +296,8 @@ class FanOut(BranchGroup):
         # Attach this branch's failed operations to the group's failure, so that a retry repeats them too.
         if self.failure is not None and not self.is_race:
             vars(self.failure).setdefault(RELATED_POSITIONS, []).extend(causes_of(error, {id(self.failure)}))
+            failures = causes_of(error, {id(self.failure)}, with_related=False)
+            self._attempt.local(StoppedBranchFailures).update(failures)
         if branch.cancelled_at and isinstance(error, Exception):
             self._attempt.claim.warn_once(f"the cleanup of a stopped branch failed: {summary_of(error)}")
 
