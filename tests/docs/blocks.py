@@ -15,7 +15,6 @@ FENCE = re.compile(
     r"(?:^<!-- id: (?P<id>[\w-]+) -->\n)?(?:^<!-- (?P<mark>[^\n]*?) -->\n+)?^```(?P<language>\w*)\n(?P<code>.*?)^```$",
     re.MULTILINE | re.DOTALL,
 )
-HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 
 
 @dataclass
@@ -30,9 +29,12 @@ class Block:
     id: str = ""
     needs_worker: bool = False
     is_cell: bool = False
-    heading: str = ""
     prints: list[str] = field(default_factory=list)
     files: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def has_tests(self) -> bool:
+        return bool(re.search(r"^(async )?def test_", self.code, re.MULTILINE))
 
     def __str__(self) -> str:
         return f"{self.document}:{self.line}"
@@ -43,10 +45,7 @@ def blocks_of(path: Path) -> list[Block]:
     text = path.read_text(encoding="utf-8")
     found: list[Block] = []
     files: dict[str, str] = {}
-    headings, prose_start = [""], 0
     for match in FENCE.finditer(text):
-        headings += HEADING.findall(text, prose_start, match.start())
-        prose_start = match.end()
         line = text.count("\n", 0, match.start("language")) + 1
         block = Block(path.relative_to(ROOT).as_posix(), line, match["language"], match["mark"] or "", match["code"])
         if block.mark == "prints":
@@ -61,7 +60,6 @@ def blocks_of(path: Path) -> list[Block]:
             files[block.mark.removeprefix("file: ")] = block.code
         block.files = dict(files)
         block.id = match["id"] or ""
-        block.heading = headings[-1]
         found.append(block)
     return found
 

@@ -9,31 +9,29 @@ import shlex
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 from typing import Any
 
 import httpx2
 import pytest
 
-from tests.docs.blocks import blocks_of
-from tests.files import ROOT
+from tests.docs.recipes.pages import EXAMPLES
+from tests.docs.terminals import wait_for
 from tests.patience import PATIENCE_S
 
 BIN = Path(sys.executable).parent
-BLOCK_BY_ID = {block.id: block for block in blocks_of(ROOT / "docs" / "agents" / "mcp-and-a2a.md") if block.id}
 
 
 @pytest.fixture(autouse=True)
 def _workflow_file(tmp_path: Path) -> None:
     """Save the page's workflow under the name that the page gives it."""
-    for name, code in BLOCK_BY_ID["mcp-workflow"].files.items():
+    for name, code in EXAMPLES["mcp-workflow"].files.items():
         (tmp_path / name).write_text(code, encoding="utf-8")
 
 
 def commands(block_id: str) -> list[list[str]]:
     """The commands of a block, as a shell reads them. An indented line continues a command."""
-    return [shlex.split(one) for one in re.split(r"\n(?! )", BLOCK_BY_ID[block_id].code.strip())]
+    return [shlex.split(one) for one in re.split(r"\n(?! )", EXAMPLES[block_id].code.strip())]
 
 
 def osp(folder: Path, *words: str) -> str:
@@ -89,13 +87,10 @@ def test_the_requests_of_another_agent_are_answered(tmp_path: Path) -> None:
             assert card["name"] == "delete_customer"
             assert task["status"]["state"] == "TASK_STATE_INPUT_REQUIRED"
             osp(tmp_path, "approve", task["id"])
-            poll = BLOCK_BY_ID["a2a-poll"].code.replace("RUN", task["id"])
-            with httpx2.Client(timeout=PATIENCE_S) as http:
-                deadline = time.monotonic() + PATIENCE_S
-                while task["status"]["state"] != "TASK_STATE_COMPLETED":
-                    assert time.monotonic() < deadline, task
-                    time.sleep(0.05)
-                    task = http.post(there, headers=sent, content=poll).json()["result"]
+            poll = EXAMPLES["a2a-poll"].code.replace("RUN", task["id"])
+            wait_for("completed", task["id"], tmp_path)
+            task = httpx2.post(there, headers=sent, content=poll, timeout=PATIENCE_S).json()["result"]
         finally:
             server.send_signal(signal.SIGTERM)
+    assert task["status"]["state"] == "TASK_STATE_COMPLETED"
     assert task["artifacts"][0]["parts"] == [{"text": "ACME is deleted"}]

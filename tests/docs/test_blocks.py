@@ -38,7 +38,8 @@ def test_a_program_of_the_readme_runs_as_a_file_on_its_own(block: Block, tmp_pat
 
 def test_the_readme_shows_a_workflow_before_its_first_section() -> None:
     assert "@workflow" in README[0].code
-    assert README[0].heading == "osprotocol"
+    before_example = (ROOT / "README.md").read_text(encoding="utf-8").partition("```python")[0]
+    assert re.findall(r"^#+ (.+)$", before_example, re.MULTILINE) == ["osprotocol"]
 
 
 @pytest.mark.parametrize(
@@ -58,7 +59,7 @@ def runner_of(block: Block) -> list[str]:
         return [str(CELL_RUNNER)]
     if block.needs_worker:
         return [str(WORKER_RUNNER)]
-    if re.search(r"^(async )?def test_", block.code, re.MULTILINE):
+    if block.has_tests:
         return ["-m", "pytest", "-o", "anyio_mode=auto", "-p", "no:schemathesis", "-p", "no:langsmith_plugin"]
     return []
 

@@ -23,7 +23,7 @@ OWN_MODULES = {"shop", "ui_events"}
 
 
 def is_test(block: Block) -> bool:
-    return block.document == "docs/testing.md" or bool(re.search(r"^(async )?def test_", block.code, re.MULTILINE))
+    return block.document == "docs/testing.md" or block.has_tests
 
 
 def packages_in(requirements: list[str]) -> set[str]:

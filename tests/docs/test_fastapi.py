@@ -11,11 +11,11 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from tests.docs.blocks import all_blocks
+from tests.docs.recipes.pages import EXAMPLES
 from tests.docs.terminals import wait_for
 from tests.patience import PATIENCE_S
 
-APPLICATION = next(block.code for block in all_blocks() if block.id == "fastapi-app")
+APPLICATION = EXAMPLES["fastapi-app"].code
 
 
 @contextmanager

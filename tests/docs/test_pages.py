@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from tests.cli.terminal import OnTerminal
-from tests.docs.blocks import README, all_blocks
+from tests.docs.recipes.pages import EXAMPLES
 from tests.files import ROOT, own_files
 
 NAVIGATION = yaml.safe_load((ROOT / "docgen" / "site" / "navigation.yml").read_text(encoding="utf-8"))
@@ -64,9 +64,8 @@ def test_the_readme_groups_the_pages_as_the_site_does():
 
 @pytest.mark.slow
 def test_the_first_example_of_the_readme_shows_in_a_terminal_what_the_readme_says(tmp_path):
-    [transcript] = [block.code for block in all_blocks() if block.id == "readme-terminal"]
-    question, _starter, prompt, result = transcript.splitlines()
-    (tmp_path / "publish.py").write_text(README[0].code, encoding="utf-8")
+    question, _starter, prompt, result = EXAMPLES["readme-terminal"].code.splitlines()
+    (tmp_path / "publish.py").write_text(EXAMPLES["readme-workflow"].code, encoding="utf-8")
     with OnTerminal(tmp_path, "run", "publish.py:publish", "Tokyo") as terminal:
         terminal.expect(question)
         terminal.expect(prompt.removesuffix("y"))
@@ -75,9 +74,7 @@ def test_the_first_example_of_the_readme_shows_in_a_terminal_what_the_readme_say
         assert terminal.end() == 0
 
 
-@pytest.mark.parametrize(
-    "page", ["cli", "deploy", "engines", "errors", "http-api", "upgrading", "upgrading-from-0.1"]
-)  # fmt: skip
+@pytest.mark.parametrize("page", ["cli", "deploy", "engines", "errors", "http-api", "upgrading", "upgrading-from-0.1"])
 def test_a_page_that_a_release_names_in_its_messages_or_files_exists(page):
     assert (ROOT / "docs" / f"{page}.md").is_file()
 
