@@ -12,7 +12,7 @@ from suite.setups import Setup
 from suite.turns import Stage
 
 TITLE = "Compared with the last release"
-VERSION, REVISION = "0.4.0", "a2245f52"
+VERSION, REVISION = "0.5.0", "519f41e5"
 """The targets below are relative to this release, so change them with it."""
 OURS = "this checkout"
 WITH_WORKER = Setup("tasks.workers", "with_osprotocol", POSTGRES, arguments=("1",))
