@@ -102,10 +102,15 @@ def test_a_run_of_uncommitted_code_is_not_published(run: Any, tmp_path: Path) ->
         after_publishing(run, tmp_path)
 
 
-def test_a_scaled_down_run_is_not_published(run: Any, tmp_path: Path) -> None:
-    run["facts"]["scale"] = 0.5
-    with pytest.raises(ValueError, match="full size"):
-        after_publishing(run, tmp_path)
+def test_the_row_of_a_smaller_run_says_so(run, tmp_path, monkeypatch):
+    run["facts"]["scale"] = 0.2
+    after_publishing(run, tmp_path)
+    monkeypatch.setattr(guarantees, "REPORT", tmp_path / "published.json")
+    assert "| 4 fleets (20% of full size) | 1 |" in guarantees.figures()
+
+
+def test_a_smaller_run_that_is_cut_short_has_a_problem() -> None:
+    assert Outcome(HARNESS, 2, 1).problems(is_full=False) == ["parked: 1 of 2 cases done"]
 
 
 def test_control_runs_do_not_count_as_mutants() -> None:

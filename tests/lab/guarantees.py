@@ -228,9 +228,10 @@ def figures() -> str:
         "| Test | Cases | Failed | Commit |",
         "|---|--:|--:|---|",
     ]
+    scale_by_name = {name: run["facts"]["scale"] for run in runs for name in run["harnesses"]}
     for name, (title, unit) in HARNESSES.items():
-        result = latest[name]
-        cases = cases_of(name, result, unit)
+        result, scale = latest[name], scale_by_name[name]
+        cases = cases_of(name, result, unit) + (f" ({scale:.0%} of full size)" if scale < 1 else "")
         lines.append(f"| {title} | {cases} | {len(result['failures'])} | {result['commit']} |")
     results = [result for run in runs for result in run["harnesses"].values()]
     if problems := [f"- {result['commit']}, {problem}" for result in results for problem in result["problems"]]:

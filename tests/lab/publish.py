@@ -19,15 +19,13 @@ def publish(report: Path, published: Path = REPORT, *, fixed: Collection[str] = 
     """Copy the report of a run into the published file, with paths relative to the checkout or to Python's folder.
 
     Raises:
-        ValueError: the run was scaled down, or its code was not a commit.
+        ValueError: the run's code was not a commit.
     """
     text = report.read_text(encoding="utf-8").replace(f"{REPORT.parents[1]}/", "")
     run = json.loads(text.replace(f'"{sys.base_prefix}/', '"'))  # in tracebacks
-    commit, scale = run["facts"]["commit"], run["facts"]["scale"]
+    commit = run["facts"]["commit"]
     if not commit or commit.endswith("-dirty"):
         raise ValueError("the run measured uncommitted code; commit it and run the lab again")
-    if scale < 1:
-        raise ValueError(f"the run had --scale {scale:g}; run the lab at full size")
     runs = [one for one in json.loads(published.read_text(encoding="utf-8"))["runs"] if one != run]
     for earlier in runs:
         for name in earlier["harnesses"].keys() & run["harnesses"].keys():

@@ -55,10 +55,10 @@ class Outcome:
         """What is wrong with it, in sentences."""
         name = self.harness.name
         wrong = [f"{name} case {one.case}: {one.what.strip().splitlines()[-1]} ({one.replay})" for one in self.failures]
-        if not is_full:
-            return wrong
         if self.cases < self.planned:
             wrong.append(f"{name}: {self.cases:,} of {self.planned:,} cases done")
+        if not is_full:
+            return wrong
         for mark, quota in self.quotas.items():
             if self.tally.marks[mark] < quota:
                 wrong.append(f"{name}: {mark!r} was reached {self.tally.marks[mark]:,} times, {quota:,} are needed")
