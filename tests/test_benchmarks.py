@@ -24,6 +24,7 @@ with pytest.MonkeyPatch.context() as patch:
         limits_part,
         page,
         queues_part,
+        release_part,
         report,
         servers,
         shapes_part,
@@ -225,21 +226,28 @@ def test_a_peer_in_one_process_is_compared_with_ours_in_one_process():
     assert losses(queues_part.tables(results, contenders)[0]) == ["100"]
 
 
-def test_throughput_is_compared_with_the_best_peer():
+def test_throughput_is_held_against_each_peer():
     contenders = [queues_part.OURS, queues_part.PROCRASTINATE, queues_part.CELERY]
-    results = results_of({one.key(0): {"rate_1": rate} for one, rate in zip(contenders, (900, 100, 300), strict=True)})
-    [ratio] = queues_part.ratios_of(results, contenders)
-    assert "(Celery on Redis), no delay" in ratio.what
-    assert (ratio.value, ratio.is_met) == (3, False)
-
-
-def test_each_figure_of_a_task_is_held_against_its_own_peer():
-    ours, celery = {"enqueue": 1.5, "result": 6, "drain": 800}, {"enqueue": 1, "result": 4, "drain": 100}
-    results = results_of({"osprotocol": ours, "Celery on Redis": celery, "PgQueuer": {"enqueue": 0.5, "drain": 1_000}})
-    assert list(tasks_part.missed(results)) == [
-        "enqueue, ms: as good as Celery on Redis, not 1.50 ×",
-        "drain a backlog, tasks/s: as good as PgQueuer, not 0.800 ×",
+    rates = zip(contenders, (900, 100, 300), strict=True)
+    results = results_of({one.key(0): {"rate_1": rate} for one, rate in rates})
+    assert list(comparisons.missed(results, queues_part.targets(contenders))) == [
+        "1-step runs/s vs. Celery on Redis, no delay: at least 5 ×, not 3.00 ×"
     ]
+
+
+def test_draining_is_held_against_celery():
+    results = results_of({"osprotocol": {"drain": 800}, "Celery on Redis": {"drain": 1_000}})
+    assert list(comparisons.missed(results, tasks_part.TARGETS)) == [
+        "drain a backlog vs. Celery on Redis: at least 1 ×, not 0.800 ×"
+    ]
+
+
+@pytest.mark.parametrize(("times", "is_missed"), [((100, 110), False), ((104, 106), True)])
+def test_a_ratio_to_the_release_misses_only_beyond_its_confidence_interval(times, is_missed):
+    results = Results()
+    for ours in times * 10:
+        results.add_cycle({release_part.OURS: {"command": [ours]}, release_part.VERSION: {"command": [100]}})
+    assert any(comparisons.missed(results, release_part.COMPARISONS["release-help"].rows)) == is_missed
 
 
 def test_a_target_of_a_deployment_is_for_the_ratio_if_there_is_a_baseline():
@@ -271,6 +279,7 @@ def test_a_peer_without_its_server_is_named_as_left_out(tmp_path, monkeypatch):
         (Row("a", "ms", 1.5, [3, 90, 2], [2, 2, 1]), ["a", "3 ms", "2 ms", "1.50 ×"], False),
         (Row("a", "ms", 1.3, [3], [2]), ["a", "3 ms", "2 ms", "1.50 ×"], True),
         (Row("a", "", 6, [6.5]), ["a", "6.50", "", ""], True),
+        (Row("a", "", None, [6.5]), ["a", "6.50", "", ""], False),
     ],
 )
 def test_the_medians_of_a_shape_are_held_against_its_target(row, cells, is_missed):

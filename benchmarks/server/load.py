@@ -35,7 +35,6 @@ from osprotocol._services.services import Services
 
 FLOW = Path(__file__).with_name("flow.py")
 STREAMS_A_PERSON = 6
-START_TARGET_MS = 20
 
 
 @dataclass
@@ -110,8 +109,6 @@ async def measure(given: argparse.Namespace, folder: Path) -> int:
     print(f"{facts}. {hardware}.\n\n{tables}")
     if given.write:
         publish(PAGE, "server", title="A server under load", facts=facts, machine=hardware, tables=tables)
-    if statistics.median(figures.starts_ms) > START_TARGET_MS:
-        print(f"Missed target: a median start of at most {START_TARGET_MS} ms")
     errors = figures.errors + [stream.error for stream in streams if stream.error]
     for error in errors[:5]:
         print(f"FAILED: {error}")

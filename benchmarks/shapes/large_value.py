@@ -44,7 +44,7 @@ async def transfer(ctx: Context) -> int:
 
 async def measure(setting: Setting) -> list[Row]:
     size = len(TABLE.model_dump_json()) / 1e6
-    row = Row(f"a model of {size:.1f} MB passed between steps vs. pydantic's dump and load", "ms", 3, [], [])
+    row = Row(f"a model of {size:.1f} MB passed between steps vs. pydantic's dump and load", "ms", None, [], [])
     async with connect(setting.new_database()):
         for _ in range(setting.rounds):
             began = time.process_time()

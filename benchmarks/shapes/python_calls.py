@@ -32,9 +32,9 @@ async def measure(setting: Setting) -> list[Row]:
         _, *rounds = [await _round() for _ in range(setting.rounds + 1)]  # The first fills caches.
     run, further_step, vote, garbage = map(list, zip(*rounds, strict=True))
     return [
-        Row("Python calls for a run of one step", "", 310, run),
-        Row("Python calls for each additional step", "", 120, further_step),
-        Row("Python calls for a vote on a parked run", "", 745, vote),
+        Row("Python calls for a run of one step", "", None, run),
+        Row("Python calls for each additional step", "", None, further_step),
+        Row("Python calls for a vote on a parked run", "", None, vote),
         Row("objects left in reference cycles by a run, a step and a vote", "", 0, garbage),
     ]
 

@@ -11,7 +11,7 @@ class Row(NamedTuple):
 
     what: str
     unit: str
-    target: float
+    target: float | None
     values: list[float]
     against: list[float] | None = None
 

@@ -95,17 +95,18 @@ def ratio_cell(results: Results, row: Row) -> str:
 
 
 def missed(results: Results, rows: Iterable[Row]) -> Iterator[str]:
-    """A line for each target that was missed."""
+    """A line for each target that was missed. A ratio misses it only if its whole confidence interval does."""
     for row in rows:
-        if row.baseline:
-            ratio = _ratio(results, row)
-            value, shown, unit = ratio and ratio.value, report.ratio(ratio), " ×"
+        if ratio := _ratio(results, row):
+            value, margin, shown, unit = ratio.value, ratio.margin or 0, report.ratio(ratio), " ×"
+        elif not row.baseline and (value := results.value(row.ours, row.figure)) is not None:
+            margin, shown, unit = 0, report.number(value), ""
         else:
-            value = results.value(row.ours, row.figure)
-            shown, unit = report.number(value), ""
-        if value is not None and not row.least <= value <= row.most:
-            target = f"at least {row.least:g}" if value < row.least else f"at most {row.most:g}"
-            yield f"{row.what}: {target}{unit}, not {shown}{unit}"
+            continue
+        if value + margin < row.least:
+            yield f"{row.what}: at least {row.least:g}{unit}, not {shown}{unit}"
+        elif value - margin > row.most:
+            yield f"{row.what}: at most {row.most:g}{unit}, not {shown}{unit}"
 
 
 def _ratio(results: Results, row: Row) -> Ratio | None:

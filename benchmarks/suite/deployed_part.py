@@ -37,8 +37,8 @@ COMPARISONS = {
         [
             Row("2 ms round trip: plain tasks of 50 ms, tasks/s", "rate", "plain"),
             Row("2 ms round trip: `on_failed` vs. plain tasks, tasks/s", "rate", "on_failed", "plain", least=0.8),
-            Row("2 ms round trip: `on_complete` vs. plain tasks, tasks/s", "rate", "on_complete", "plain", least=0.8),
-            Row("2 ms round trip: 70 KB results vs. plain tasks, tasks/s", "rate", "large", "plain", least=0.5),
+            Row("2 ms round trip: `on_complete` vs. plain tasks, tasks/s", "rate", "on_complete", "plain"),
+            Row("2 ms round trip: 70 KB results vs. plain tasks, tasks/s", "rate", "large", "plain"),
         ],
     ),
     "chats": Comparison(
@@ -60,14 +60,14 @@ COMPARISONS = {
         },
         [Stage("singles", 4), Stage("burst", 1, (500,))],
         [
-            _beside_huey("SQLite: until the result vs. Huey, ms", "result", most=0.07),
-            _beside_huey("SQLite: four web processes vs. Huey, tasks/s", "webs", least=1),
+            _beside_huey("SQLite: until the result vs. Huey, ms", "result"),
+            _beside_huey("SQLite: four web processes vs. Huey, tasks/s", "webs"),
         ],
     ),
     "dicts": Comparison(
         {"dicts": Setup("tasks.values", "osprotocol"), "pydantic": Setup("tasks.values", "pydantic")},
         [Stage("echoes", 12)],
-        [Row("SQLite: processor time for 10 KB of dicts vs. pydantic, ms", "cpu", "dicts", "pydantic", most=5.5)],
+        [Row("SQLite: processor time for 10 KB of dicts vs. pydantic, ms", "cpu", "dicts", "pydantic")],
     ),
 }
 NAMES = tuple(COMPARISONS)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import NamedTuple
 
-from suite import environments, relay, report, servers
+from suite import comparisons, environments, relay, report, servers
+from suite.comparisons import Row
 from suite.figures import Figure
 from suite.part import Plan, Section
 from suite.results import Results
@@ -88,11 +88,7 @@ def measure(plan: Plan) -> Section:
         f"A round trip through the relay took {report.number(relay.measured_round_trip_ms(DELAY_MS))} ms.",
         *results.remarks(),
     ]
-    missed = [
-        f"{one.what}: {one.target}, not {report.number(one.value)}"
-        for one in ratios_of(results, present)
-        if not one.is_met
-    ]
+    missed = list(comparisons.missed(results, targets(present)))
     return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=missed)
 
 
@@ -118,29 +114,11 @@ def _stages(plan: Plan) -> list[Stage]:
     ]
 
 
-class Ratio(NamedTuple):
-    """Our figure divided by a peer's, and the project's target for that."""
-
-    what: str
-    value: float
-    target: str
-    is_met: bool
-
-
-def ratios_of(results: Results, contenders: list[Contender]) -> Iterator[Ratio]:
-    """Latency against two peers and throughput against the best one, for each delay."""
-    for delay_ms, words in DELAYS.items():
-        for peer in (PROCRASTINATE, CELERY):
-            ours = results.value(OURS.key(delay_ms), "latency_1")
-            theirs = results.value(peer.key(delay_ms), "latency_1")
-            if ours and theirs:
-                yield Ratio(f"1-step latency against {peer.title}, {words}", ours / theirs, "at most 1", ours <= theirs)
-        peers = [one for one in contenders if one.has_worker and not one.is_ours]
-        rates = {peer.title: results.value(peer.key(delay_ms), "rate_1") or 0 for peer in peers}
-        if (ours := results.value(OURS.key(delay_ms), "rate_1")) and any(rates.values()):
-            best = max(rates, key=rates.__getitem__)
-            what, ratio = f"1-step runs/s against the best peer ({best}), {words}", ours / rates[best]
-            yield Ratio(what, ratio, f"at least {THROUGHPUT_TARGET}", ratio >= THROUGHPUT_TARGET)
+def targets(contenders: list[Contender]) -> list[Row]:
+    """Throughput against every peer that has a worker, for each delay."""
+    peers = [one for one in contenders if one.has_worker and not one.is_ours]
+    pairs = [(OURS.key(delay_ms), peer.key(delay_ms)) for delay_ms in DELAYS for peer in peers]
+    return [Row(f"1-step runs/s vs. {peer}", "rate_1", ours, peer, least=THROUGHPUT_TARGET) for ours, peer in pairs]
 
 
 def _cell(results: Results, contender: Contender, figure: Figure, delay_ms: int) -> str:

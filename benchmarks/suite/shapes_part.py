@@ -48,7 +48,8 @@ def cells(row: Row) -> list[str]:
 
 def is_missed(row: Row) -> bool:
     """The target is for the ratio if there is one, else for the figure."""
-    return statistics.median(row.values) / statistics.median(row.against or [1]) > row.target
+    measured = statistics.median(row.values) / statistics.median(row.against or [1])
+    return row.target is not None and measured > row.target
 
 
 def _shown(value: float, unit: str) -> str:

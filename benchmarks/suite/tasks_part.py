@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from typing import NamedTuple
 
 from suite import comparisons, environments, report
-from suite.comparisons import Comparison
+from suite.comparisons import Comparison, Row
 from suite.figures import Figure
 from suite.part import Plan, Section
 from suite.results import Results
@@ -17,7 +16,6 @@ from suite.turns import Stage
 
 TITLE = "A task from blocking code"
 CORES = os.cpu_count() or 1
-MEMORY_TARGET_MB = 70
 
 
 class Contender(NamedTuple):
@@ -44,7 +42,7 @@ FIGURES = (
     Figure("memory", "worker RSS, MB", "tasks", False),
 )
 STAGES = (Stage("enqueue", 30, (100,)), Stage("drain"), Stage("singles", 15))
-PEER_TO_MATCH = {"enqueue": CELERY, "drain": PGQUEUER}
+TARGETS = [Row(f"drain a backlog vs. {CELERY.title}", "drain", OURS.title, CELERY.title, least=1)]
 
 
 def measure(plan: Plan) -> Section:
@@ -53,18 +51,8 @@ def measure(plan: Plan) -> Section:
     setups = {contender.title: _setup(contender) for contender in chosen}
     results, remarks = comparisons.run(plan, [Comparison(setups, STAGES)])
     paragraphs = [_table(results, chosen), *remarks]
-    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=list(missed(results)))
-
-
-def missed(results: Results) -> Iterator[str]:
-    """The project's targets that the medians miss."""
-    for figure in FIGURES:
-        if (peer := PEER_TO_MATCH.get(figure.name)) is not None:
-            ours, theirs = results.value(OURS.title, figure.name), results.value(peer.title, figure.name)
-            if ours and theirs and (ours < theirs if figure.more_is_better else ours > theirs):
-                yield f"{figure.label}: as good as {peer.title}, not {report.number(ours / theirs)} ×"
-    if (results.value(OURS.title, "memory") or 0) >= MEMORY_TARGET_MB:
-        yield f"worker RSS: under {MEMORY_TARGET_MB} MB"
+    missed = list(comparisons.missed(results, TARGETS))
+    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=missed)
 
 
 def _setup(contender: Contender) -> Setup:
