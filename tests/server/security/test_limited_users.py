@@ -13,7 +13,7 @@ from urllib.parse import quote
 import httpx2
 import pytest
 
-from osprotocol import Context, File, Limit, TerminalError, workflow
+from osprotocol import Context, File, Limit, Retry, TerminalError, step, workflow
 from osprotocol.errors import ChildFailedError, InvalidOptionError
 from osprotocol.protocol.reach import Address
 from tests.notifying import office
@@ -67,6 +67,36 @@ async def parent(ctx: Context, what: str) -> None:
     except ChildFailedError as error:
         ctx.log(str(error))
         raise
+
+
+@step(retry=Retry(1, delay_ms=0))
+async def report(problem: str) -> None:
+    raise ConnectionError(f"cannot report {problem}")
+
+
+def raise_again(error: Exception, retry: int) -> None:
+    raise error
+
+
+@workflow(name="team-reporter", retry=Retry(1, delay_ms=0, on_retry=raise_again))
+async def reporter(ctx: Context) -> None:
+    try:
+        await ctx.run(payroll, "fail")
+    except ChildFailedError as error:
+        await ctx.step(report, str(error))
+
+
+@step
+async def describe(problem: str) -> str:
+    return problem
+
+
+@workflow(name="team-describer")
+async def describer(ctx: Context) -> str:
+    try:
+        return await ctx.run(payroll, "fail")
+    except ChildFailedError as error:
+        return await ctx.step(describe, str(error))
 
 
 @dataclass
@@ -232,6 +262,26 @@ async def test_a_stream_tells_nothing_of_children_in_another_workflow() -> None:
         await stream.close()
         assert stream.received.count(b'"child.completed"') == 3
         assert made.leaks(stream.received.decode()) == []
+
+
+@pytest.mark.parametrize("path", ["/api/v1/runs/{}/events", "/api/v1/runs/{}/steps", "/runs/{}"])
+async def test_a_step_or_callback_that_fails_does_not_quote_a_hidden_child(path: str) -> None:
+    async with world() as it:
+        await it.add_token("limited", "operator", "operator", workflows=[reporter.name])
+        address = path.format(await it.start("operator", reporter.name, None))
+        async with it.http("limited") as limited, it.http("operator") as unlimited:
+            assert f"{MARKER} error" in (await unlimited.get(address)).text
+            assert MARKER not in (await limited.get(address)).raise_for_status().text
+
+
+async def test_a_result_stays_exact_although_it_quotes_a_hidden_child() -> None:
+    async with world() as it:
+        await it.add_token("limited", "operator", "operator", workflows=[describer.name])
+        run_id = await it.start("operator", describer.name, None)
+        async with it.http("limited") as http:
+            events = (await http.get(f"/api/v1/runs/{run_id}/events")).json()["items"]
+        results = [event["data"]["result"] for event in events if event["type"] in ("step.completed", "run.completed")]
+        assert results == [await (await it.client.get(run_id)).result] * 2
 
 
 async def test_an_open_stream_ends_before_it_tells_of_a_workflow_that_was_taken_away() -> None:

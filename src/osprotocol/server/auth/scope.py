@@ -35,16 +35,17 @@ _CHILD_EVENT_TYPES: Final = ("child.started", "child.completed")
 """The event types whose name is the child run's workflow."""
 _STEP_EVENT_TYPES: Final = ("step.started", "step.completed", "step.failed")
 """The event types of steps. A `ctx.start` is recorded as a step named `START_STEP` plus the started workflow."""
-_FAILURE_EVENT_TYPES: Final = ("run.failed", "run.retrying", "run.cancelled")
-"""The event types whose error may quote a child's error."""
 _THREAD_EVENT_TYPES: Final = (THREAD_ABANDONED, THREAD_ENDED)
 """The event types about a saga's abandoned threads. Their data may name a step of any descendant run."""
-_REFERENCING_EVENT_TYPES: Final = frozenset((*_FAILURE_EVENT_TYPES, *_STEP_EVENT_TYPES, *_THREAD_EVENT_TYPES))
+_OWN_VALUE_EVENT_PREFIXES: Final = (
+    "run.started", "run.continued", "run.completed", "value.", "patch.", "state.", "call.", "request.",
+)  # fmt: skip
+"""How the types of the events with only a run's own values begin. These stay exact, because people work with them."""
 
 
 def may_reference_other_runs(event_type: str) -> bool:
-    """Return whether events of a type can contain data of another run."""
-    return event_type.startswith("child.") or event_type in _REFERENCING_EVENT_TYPES
+    """Return whether events of a type can contain data of another run. Any error may quote that of a child."""
+    return not event_type.startswith(_OWN_VALUE_EVENT_PREFIXES)
 
 
 class WorkflowScope:
@@ -111,8 +112,9 @@ class WorkflowScope:
         # The name of a child's record is the child's workflow.
         is_hidden_child = step.kind == "child" and not self._principal.sees(step.name)
         if not is_hidden_child:
-            error = self.without_child_errors(step.error)
-            return step if error is step.error else step.model_copy(update={"error": error})
+            error, arguments = self.without_child_errors((step.error, step.arguments))
+            is_same = error is step.error and arguments is step.arguments
+            return step if is_same else step.model_copy(update={"error": error, "arguments": arguments})
         error = None if step.error is None else ErrorInfo.model_validate(_HIDDEN_CHILD_ERROR)
         changes = {"name": OTHER_WORKFLOW, "title": None, "result": None, "large": None, "error": error}
         return step.model_copy(update=changes)
@@ -164,15 +166,18 @@ class WorkflowScope:
         """
         if event_type in _THREAD_EVENT_TYPES:
             return name, {}  # It is not known which run the data names, so drop all of it.
-        if event_type in _STEP_EVENT_TYPES:
-            return (START_STEP + OTHER_WORKFLOW, {}) if self._starts_hidden_run(name) else (name, data)
+        if event_type in _STEP_EVENT_TYPES and self._starts_hidden_run(name):
+            return START_STEP + OTHER_WORKFLOW, {}
+        if event_type == "step.completed":
+            return name, data  # A step's result is one of the run's own values.
         if event_type in _CHILD_EVENT_TYPES and not self._principal.sees(name or ""):
             visible_data: dict[str, Any] = {key: data[key] for key in ("status", "startedAt") if key in data}
             if data.get("error"):
                 visible_data["error"] = _HIDDEN_CHILD_ERROR
             return OTHER_WORKFLOW, visible_data
-        # The remaining event types do not name the other run's workflow, so look it up by the run's id.
-        if event_type not in _CHILD_EVENT_TYPES and "runId" in data and await self._is_hidden(data["runId"]):
+        # The remaining events about a child do not name its workflow, so look it up by the child's id.
+        is_about_unnamed_child = event_type.startswith("child.") and event_type not in _CHILD_EVENT_TYPES
+        if is_about_unnamed_child and "runId" in data and await self._is_hidden(data["runId"]):
             data = {key: value for key, value in data.items() if key != "runId"}
         return name, self._scrub(data)
 
