@@ -59,10 +59,11 @@ def test_the_help_skips_the_last_collections_only_without_finalizers(before, las
 
 
 @pytest.mark.slow
-def test_the_help_loads_no_runtime_and_no_engine():
+def test_the_help_loads_no_runtime_no_engine_and_no_store():
     program = "import sys; from osprotocol.cli.app import load; load(); print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-    assert [name for name in modules if name.startswith(("osprotocol._runtime.core", "osprotocol._engine."))] == []
+    slow_to_import = ("_runtime.core", "_engine.", "_http.engine", "_store.interface", "protocol._varying")
+    assert [name for name in modules if name.removeprefix("osprotocol.").startswith(slow_to_import)] == []
 
 
 @pytest.mark.parametrize(("is_ours", "threads", "is_paused"), [(True, 1, True), (True, 2, False), (False, 1, False)])

@@ -13,7 +13,6 @@ from osprotocol._foundation import limits
 from osprotocol._values.json import digest
 from osprotocol._values.redaction import redact_text
 from osprotocol.errors._wording import without_run_suffix
-from osprotocol.protocol._varying import split_varying
 from osprotocol.protocol._wire import Instant, Wire
 
 COLUMNS = 48
@@ -57,6 +56,8 @@ def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
 
     The reason's id is a digest of the workflow, the type and the stable parts of the message.
     """
+    from osprotocol.protocol._varying import split_varying  # Its patterns take long to compile.
+
     text = redact_text(without_run_suffix(message, run_id), fully=True)[:_MAX_EXAMINED_CHARACTERS]
     parts = split_varying(" ".join(text.split()), type)
     # Truncate by the length of the stable parts, and count each varying part as one character. The cut, and so the id,

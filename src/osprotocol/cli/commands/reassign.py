@@ -11,9 +11,6 @@ from typing import Annotated
 import typer
 
 from osprotocol._client.engine_access import engine_of
-from osprotocol._http.bodies import body_of
-from osprotocol._http.engine import HttpEngine
-from osprotocol._http.updates import load, translate_response_errors
 from osprotocol.cli.commands.requests import Reason, only_open_request
 from osprotocol.cli.commands.runs import find_run_or_request
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -66,6 +63,10 @@ async def _reassign(
     A `request_id` of None means all open requests that wait for `old`. `Engine` has no method for this, so the function
     calls either the database's service or the server's route.
     """
+    from osprotocol._http.bodies import body_of
+    from osprotocol._http.engine import HttpEngine
+    from osprotocol._http.updates import load, translate_response_errors
+
     engine = engine_of(client)
     if not isinstance(engine, HttpEngine):
         return await services_of(client).reassignment.reassign(old, new, request_id, reason, by=client.person)
