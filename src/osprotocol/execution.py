@@ -89,7 +89,8 @@ class Execution(ExecutionRequests, Generic[R_co]):
         self._value: str | None = None
         # One future for each task that waits for the run's end.
         self._waiting: tuple[asyncio.Future[None], ...] = ()
-        # Whether the engine has stopped sending updates, because the run was deleted or the client closed.
+        # Whether the engine has stopped sending updates, because the run was deleted, the client closed or its token
+        # was rejected.
         self._is_gone = False
         # False after a start in the caller's transaction, until a read has found the run. `_run.py` sets it.
         self._is_committed = True
@@ -330,7 +331,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
             await self._check_committed()
         while self._update.status not in FINAL_STATUSES:
             if self._is_gone:
-                # This raises if the run was deleted or the client is closed. Otherwise it subscribes to the run again.
+                # This raises the reason, if that still applies. Otherwise it subscribes to the run again.
                 self._on_update(await self._engine.get(self.id, self._on_update))
                 continue
             if not self._waiting and self._update.status is RunStatus.AWAITING:

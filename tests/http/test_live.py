@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+from typing import Any
 
 import pytest
 
@@ -12,6 +13,7 @@ from osprotocol.execution import Execution
 from osprotocol.protocol.run import RunStatus
 from tests.conformance.scenarios.harness import Latch
 from tests.http.servers import asks, defined, echo, site, until
+from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.slow
 
@@ -229,6 +231,19 @@ async def test_a_reader_of_events_outlasts_a_server_that_is_long_gone(monkeypatc
         await s.serve_again()
         assert (await further).cursor == seen[-1] + 1
         await events.aclose()  # type: ignore[attr-defined]
+
+
+async def test_a_wait_raises_once_the_token_is_revoked() -> None:
+    async with site() as s, defined(asks) as workflow:
+        execution = await s.client.create_run(workflow).start()
+        waiting = asyncio.ensure_future(execution.wait(timeout=PATIENCE_S))
+        engine: Any = s.client._engine
+        await until(lambda: execution.requests and engine.stream.is_open and not engine.watches._tasks)
+        [token] = await s.served.services.tokens.all("ann")
+        await s.served.services.tokens.revoke(token.id, by="tests")
+        s.served.app.state.authenticator.notify_rights_changed()
+        with pytest.raises(NotSignedInError):
+            await waiting
 
 
 async def test_a_reader_of_events_is_told_that_the_token_was_revoked() -> None:

@@ -11,7 +11,7 @@ from osprotocol import RunStatus
 from osprotocol._http.transport import Transport
 from osprotocol._http.watches import Watches
 from osprotocol.engine import Update
-from osprotocol.errors import UnreachableError
+from osprotocol.errors import NotSignedInError, UnreachableError
 
 
 class _Server:
@@ -57,3 +57,35 @@ async def test_a_run_that_nobody_watches_any_more_is_not_asked_for_again(monkeyp
     watches.refresh("2h8k1r")
     await asyncio.gather(*watches._tasks)
     assert len(asked) == 1
+
+
+class _Recorder:
+    def __init__(self) -> None:
+        self.statuses: list[RunStatus | None] = []
+
+    def hear(self, update: Update | None) -> None:
+        self.statuses.append(None if update is None else update.status)
+
+
+async def test_a_read_that_is_refused_wakes_the_listeners() -> None:
+    class Refusing:
+        async def get(self, path):
+            raise NotSignedInError()
+
+    watches, recorder = Watches(cast("Transport", Refusing()), lambda: None), _Recorder()
+    watches.add("2h8k1r", 1, recorder.hear, watches.generation())
+    watches.refresh("2h8k1r")
+    await asyncio.gather(*watches._tasks)
+    assert recorder.statuses == [None]
+
+
+@pytest.mark.parametrize("subscribes_again", [False, True])
+async def test_a_listener_gets_each_update_once_when_the_token_is_valid_again(subscribes_again: bool) -> None:
+    watches, recorder = Watches(cast("Transport", _Server()), lambda: None), _Recorder()
+    watches.add("2h8k1r", 1, recorder.hear, watches.generation())
+    watches.interrupt()
+    if subscribes_again:
+        watches.add("2h8k1r", 1, recorder.hear, watches.generation())
+    watches.refresh_all()
+    await asyncio.gather(*watches._tasks)
+    assert recorder.statuses == [None, RunStatus.COMPLETED]

@@ -134,10 +134,8 @@ class HttpEngine:
     ) -> None:
         self.person = ""
         self.transport = Transport(address, token, ids or Ids())
-        # The last argument is called if the server rejects the token. The woken iterators then get the error from their
-        # own query.
         self.stream = EventStream(
-            self.transport, self._has_listeners, self._on_message, self._on_open, self._wake_iterators
+            self.transport, self._has_listeners, self._on_message, self._on_open, self._on_refused
         )
         self.watches = Watches(self.transport, self.stream.ensure_started)
         self.clock = clock or SystemClock()
@@ -196,6 +194,11 @@ class HttpEngine:
     def _on_open(self) -> None:
         """Have all listeners query the server, because the live stream may have missed events."""
         self.watches.refresh_all()
+        self._wake_iterators()
+
+    def _on_refused(self) -> None:
+        """Wake everything that waits, because the server rejects the token. Each gets the error from its own query."""
+        self.watches.interrupt()
         self._wake_iterators()
 
     def _wake_iterators(self) -> None:

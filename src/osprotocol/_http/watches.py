@@ -110,7 +110,8 @@ class Watches:
                     del self._watch_by_run[run_id]
 
         reference = weakref.WeakMethod(listener, unsubscribe)
-        watch.listeners.append(reference)
+        if reference not in watch.listeners:  # after `interrupt`, a handle subscribes again
+            watch.listeners.append(reference)
         self._on_add()
         if self._newest_event_by_run.get(run_id, 0) > last_event or generation != self._generation:
             self.refresh(run_id)  # the run has changed since it was read, or may have
@@ -136,6 +137,14 @@ class Watches:
         for run_id, watch in self._watch_by_run.items():
             watch.last_event = 0  # a failover of the database may have lost events
             self.refresh(run_id)
+
+    def interrupt(self) -> None:
+        """Send None to all listeners, so that each handle that waits queries the server, and gets any error itself.
+
+        The runs stay watched, because a token that was rejected can become valid again.
+        """
+        for watch in list(self._watch_by_run.values()):
+            self._call_listeners(watch, None)
 
     def refresh(self, run_id: str) -> None:
         """Mark a watched run as stale, and start its refresh task unless that is running."""
@@ -175,7 +184,8 @@ class Watches:
         except EngineClosedError:
             pass
         except (NotSignedInError, NotPermittedError) as error:
-            _log.warning("no longer watching run %s: %s", run_id, error)
+            _log.warning("cannot read run %s: %s", run_id, error)
+            self._call_listeners(watch, None)  # see `interrupt`
         # Retry after any other error, or the run's handles would wait forever.
         except Exception as error:  # noqa: BLE001
             if should_warn:
@@ -215,7 +225,6 @@ class Watches:
 
     async def close(self) -> None:
         """Send None to all listeners, so that no handle keeps waiting, and cancel the refresh tasks."""
-        for watch in self._watch_by_run.values():
-            self._call_listeners(watch, None)
+        self.interrupt()
         self._watch_by_run.clear()
         await cancel_all(*self._tasks)
