@@ -31,6 +31,20 @@ def test_addresses_are_chosen_listed_and_removed(osp: Osp, mail: None) -> None:
     assert osp("reach", "ann", "--remove").out == "ann gets no notifications\n"
 
 
+def test_a_shell_with_fewer_channels_removes_none(osp: Osp, mail: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    osp("user", "add", "ann", "--reach", "phone=ann-9f2k")
+    monkeypatch.delenv("OSP_CHANNEL_PHONE")
+    assert osp("reach", "ann", "mail=ann@example.org", "--json").json["channels"] == ["mail", "phone"]
+
+
+def test_a_changed_channel_is_usable_before_the_server_restarts(
+    osp: Osp, mail: None, monkeypatch: pytest.MonkeyPatch, closed_port: int
+) -> None:
+    osp("user", "add", "ann", "--reach", "phone=ann-9f2k")
+    monkeypatch.setenv("OSP_CHANNEL_PHONE", f"ntfy://127.0.0.1:{closed_port}/team")
+    assert osp("reach", "ann", "phone").code == 0
+
+
 def test_a_test_says_why_nothing_arrived(osp: Osp, mail: None) -> None:
     """Exit code 1."""
     osp("user", "add", "ann", "--reach", "mail=ann@example.org")

@@ -64,6 +64,15 @@ class Addresses:
             value = encode(kinds)
             await self._database.write(lambda transaction: transaction.execute("put_setting", CHANNELS_SETTING, value))
 
+    async def add_channels(self, kinds: dict[str, ChannelKind]) -> None:
+        """Store channels as `set_channels` does, but keep those of other names, which a running server may have."""
+
+        def add(transaction: Transaction) -> None:
+            transaction.execute("put_setting", CHANNELS_SETTING, encode(read_channels(transaction.rows) | kinds))
+
+        if kinds:
+            await self._database.write(add)
+
     async def check(self, addresses: Sequence[Address]) -> None:
         """Reject addresses that cannot receive notifications.
 

@@ -89,8 +89,7 @@ async def read_addresses(
     """Parse and validate arguments of the form ``CHANNEL[=ADDRESS][:DELAY]``, and return the addresses.
 
     With ``mail=ann@example.org:10m``, a mail is sent only if the request is still open after ten minutes. If there are
-    any arguments, this also stores the names and kinds of the environment's channels in the database. They replace the
-    stored ones, unless the environment has none.
+    any arguments, this also adds the names and kinds of the environment's channels to those in the database.
 
     Args:
         services: the services of the database.
@@ -110,7 +109,7 @@ async def read_addresses(
         addresses.append(Address(channel=channel, to=to, after_ms=after_ms, outcomes=outcomes, problems=problems))
     if addresses:
         # Register the channels now: the server may not have started with this environment yet.
-        await services.addresses.set_channels({settings.name: settings.kind for settings in channel_settings()})
+        await services.addresses.add_channels({settings.name: settings.kind for settings in channel_settings()})
         await services.addresses.check(addresses)
     return addresses
 
