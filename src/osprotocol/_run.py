@@ -101,13 +101,9 @@ class Run(Generic[R_co]):
             return self._execution
         # Concurrent callers share one task, which is shielded from their cancellation. After a failure, the next call
         # tries again.
-        if self._starting is None:
+        if self._starting is None or self._starting.done():
             self._starting = start_task(self.start_alone())
-        try:
-            return await asyncio.shield(self._starting)
-        finally:
-            if self._starting.done() and self._execution is None:
-                self._starting = None
+        return await asyncio.shield(self._starting)
 
     def _copy_for(self, engine: Engine) -> Run[R_co]:
         """Return a copy of this unstarted run that starts on another engine."""
