@@ -48,6 +48,19 @@ async def test_a_repeated_trigger_gets_the_same_run(stored_bytes: int, monkeypat
         assert second.headers["location"] == first.headers["location"] == f"{API}/runs/{first.json()['id']}"
 
 
+@pytest.mark.parametrize("action", ["delete", "pause", "trigger", "backfill"])
+async def test_a_repeated_action_gets_its_answer_after_the_schedule_is_deleted(action: str) -> None:
+    path = f"/schedules/yearly/{action}"
+    body = {"start": "2025-02-01T00:00:00Z", "end": "2025-03-01T00:00:00Z"} if action == "backfill" else {}
+    async with world() as made:
+        await call(made, "operator", "POST", "/schedules", json=BODY | {"name": "yearly", "rule": "@yearly"})
+        first = await call(made, "operator", "POST", path, json=body, key="k")
+        await call(made, "operator", "POST", "/schedules/yearly/delete")
+        second = await call(made, "operator", "POST", path, json=body, key="k")
+        assert (second.is_success, second.content) == (True, first.content)
+        assert (await call(made, "operator", "POST", path, json=body, key="another")).status_code == 404
+
+
 async def test_another_body_is_refused() -> None:
     """The same key with another body is 409 and changes nothing."""
     async with world() as made:

@@ -5,7 +5,8 @@ in the OpenAPI document.
 
 Writes go through `execute_once` in `http/responses.py`. It calls its first function at most once per Idempotency-Key.
 If the response was lost, a repeated request calls the second function, with the id of the affected run if there is one,
-to rebuild it.
+to rebuild it. Only these functions look up the schedule, so that a repeated request gets its stored response even if
+the schedule has been deleted.
 """
 
 from __future__ import annotations
@@ -85,9 +86,9 @@ async def _reply_schedule(state: ScopedState, name: str) -> Response:
 
 async def _change_schedule(state: ScopedState, call: WriteRequest[Any], name: str, action: ScheduleAction) -> Response:
     """Pause, resume or delete a schedule, and respond with it."""
-    schedule = await find_schedule(state, name)
 
     async def execute() -> Response:
+        schedule = await find_schedule(state, name)
         return reply(await state.engine.change_schedule(schedule.name, action, state.principal.name))
 
     return await execute_once(state, call, execute, rebuild=lambda _: _reply_schedule(state, name))
@@ -121,13 +122,13 @@ async def trigger_schedule(name: str, state: RequestState, principal: Starter, c
 
     Returns 409 if the schedule skips overlapping runs, and one of its runs has not ended.
     """
-    schedule = await find_schedule(state, name)
 
     async def reply_created(run_id: str | None) -> Response:
         update = await state.engine.get(run_id or "")
         return reply(await run_detail_json(state.engine, update), 201, f"/runs/{update.run_id}")
 
     async def execute() -> Response:
+        schedule = await find_schedule(state, name)
         return await reply_created(await state.engine.trigger(schedule.name, principal.name))
 
     return await execute_once(state, call, execute, rebuild=reply_created)
@@ -141,10 +142,10 @@ async def backfill_schedule(
     call: Annotated[WriteRequest[BackfillBody], json_body(BackfillBody)],
 ) -> Response:
     """Start the runs of a schedule that were due in a period and did not start."""
-    schedule = await find_schedule(state, name)
     body = call.body
 
     async def execute() -> Response:
+        schedule = await find_schedule(state, name)
         ids = await state.engine.backfill(schedule.name, body.start, body.end, principal.name)
         return reply(RunIds(run_ids=tuple(ids)))
 
