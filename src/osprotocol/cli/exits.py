@@ -6,12 +6,15 @@ the error. Scripts rely on the numbers, so they must not change.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from enum import IntEnum
 from typing import Self
 
 from osprotocol._http.problems import CLASS_BY_CODE
 from osprotocol.errors import (
     ApprovalRejectedError,
+    InvalidOptionError,
     OSProtocolError,
     RunCancelledError,
     RunFailedError,
@@ -81,6 +84,17 @@ class PipeClosedError(Exception):
 
     `registry.py` raises this in place of `BrokenPipeError`, which Typer would turn into exit code 1.
     """
+
+
+@contextmanager
+def naming_option(option: str, name: str) -> Iterator[None]:
+    """Make an error about the library's `option` use `name` instead, which is what the command's help calls it."""
+    try:
+        yield
+    except InvalidOptionError as error:
+        if error.option != option:
+            raise
+        raise InvalidOptionError(name, error.problem) from error
 
 
 def exit_code_of(error: OSProtocolError | CommandError) -> ExitCode:

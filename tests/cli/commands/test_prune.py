@@ -17,7 +17,7 @@ def test_only_the_runs_of_a_label_and_workflow_are_deleted(osp):
     for customer in ("acme", "other"):
         osp("run", "flow.py:echo", "--label", f"customer={customer}")
     assert osp("prune", "--older-than", "0s", "--workflow", "publish").out == "0 runs deleted\n"
-    assert osp("prune", "--older-than", "0s", "-w", "echo", "-l", "customer=acme").out == "1 runs deleted\n"
+    assert osp("prune", "--older-than", "0s", "-w", "echo", "-l", "customer=acme").out == "1 run deleted\n"
     assert left(osp) == ["other"]
 
 
@@ -37,7 +37,12 @@ def test_two_values_of_one_label_are_rejected(osp):
 def test_in_a_script_a_bare_number_is_seconds_and_says_so(osp):
     osp("run", "flow.py:echo")
     said = osp("prune", "--older-than", "0")
-    assert (said.out, "means 0 seconds" in said.err) == ("1 runs deleted\n", True)
+    assert (said.out, "means 0 seconds" in said.err) == ("1 run deleted\n", True)
+
+
+def test_one_second_is_singular(osp):
+    osp("run", "flow.py:echo")
+    assert "means 1 second;" in osp("prune", "--older-than", "1").err
 
 
 @pytest.mark.parametrize("age", ["30d", "20200105", "2020-01-05"])

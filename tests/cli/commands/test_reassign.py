@@ -1,6 +1,7 @@
 """`osp reassign`, and what the other commands say about a person who has left."""
 
 import asyncio
+import json
 from pathlib import Path
 from typing import Any
 
@@ -47,6 +48,15 @@ def test_nothing_is_handed_on_for_a_disabled_person(osp: Osp, requests: list[str
     for words in (("delegate", requests[0], "bob"), ("away", "--deputy", "bob", "--until", "7d")):
         said = osp(*words, "--by", "ann")
         assert (said.code != 0, said.out, "ann is disabled" in said.err) == (True, "", True)
+
+
+def test_an_error_names_the_new_person_as_the_help_does(osp: Osp, requests: list[str]) -> None:
+    assert osp("delegate", requests[0], "ann", "--by", "ann").err == "osp: NAME: must be another person\n"
+    said = osp("reassign", "ann", "ann", "--json")
+    assert (said.code, json.loads(said.err)) == (
+        2,
+        {"code": "invalid-option", "message": "NEW: must be another person"},
+    )
 
 
 def test_a_token_for_a_disabled_person_comes_with_a_warning(osp: Osp) -> None:

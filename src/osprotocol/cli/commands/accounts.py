@@ -19,6 +19,7 @@ import typer
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import SystemClock, from_datetime, to_datetime, to_iso
 from osprotocol._foundation.platform import system
+from osprotocol._text.format import count
 from osprotocol.cli.commands.channels import read_addresses
 from osprotocol.cli.commands.requests import By
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -423,7 +424,7 @@ async def audit_verify(
         tampered_number = await services.audit_log.verify(saved_head)
         head_number, head_hash = await services.audit_log.head()
     if tampered_number is None:
-        text = f"{head_number} records, none changed; head {head_number}:{head_hash}"
+        text = f"{count(head_number, 'record')}, none changed; head {head_number}:{head_hash}"
     elif tampered_number > head_number:
         reason = "the log was cut off, or it is another log"
         text = f"record {tampered_number} is missing, the last one is {head_number}: {reason}"

@@ -23,6 +23,7 @@ from osprotocol._services.incidents.health_snapshot import HealthSnapshot, take_
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._store.doctor import Finding, Level, not_checked
+from osprotocol._text.format import count
 from osprotocol._text.status import is_pause
 from osprotocol.cli.commands.queues import incident_label, incident_line
 from osprotocol.cli.output import clean
@@ -94,7 +95,7 @@ class _StuckRunChecks:
             # `run.stuck` is the reason why a run does not continue. A paused queue or workflow is deliberate.
             if (run.stuck and not is_pause(run.stuck)) or run.damaged:
                 self._unreported.append(run)
-        counts = ", ".join(f"{count} {status}" for status, count in count_by_status.items())
+        counts = ", ".join(f"{number} {status}" for status, number in count_by_status.items())
         findings = [Finding("runs", "good", _with_details(f"{count_by_status.total()} unfinished", counts))]
         if not self._unreported:
             findings.append(Finding("stuck", "good", "no stuck runs"))
@@ -230,7 +231,7 @@ async def _check_audit_log(services: Services) -> list[Finding]:
     if tampered_number is not None:
         return [Finding("audit", "bad", f"record {tampered_number} of the audit log was changed or removed")]
     record_count, _ = await services.audit_log.head()
-    return [Finding("audit", "good", f"{record_count} records, none changed")]
+    return [Finding("audit", "good", f"{count(record_count, 'record')}, none changed")]
 
 
 async def _check_notifications(services: Services) -> list[Finding]:
@@ -289,7 +290,7 @@ def _with_details(summary: str, details: str) -> str:
 async def _check_workers(client: Client) -> list[Finding]:
     """List the live workers, and report those with abandoned threads, which still execute steps that were given up."""
     alive = [worker for worker in await client.workers() if worker.status == "alive"]
-    names = ", ".join(f"{worker.id} ({worker.runs} runs)" for worker in alive[:_MAX_LISTED])
+    names = ", ".join(f"{worker.id} ({count(worker.runs, 'run')})" for worker in alive[:_MAX_LISTED])
     findings = [Finding("workers", "good" if alive else "note", _with_details(f"{len(alive)} alive", names))]
     for worker in alive:
         if worker.abandoned_threads and worker.problem is None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.platform import system
+from osprotocol._text.format import count
 from osprotocol.cli.commands.runs import EndedSince, ended_filter
 from osprotocol.cli.output import clean, format_when, say, short
 from osprotocol.cli.registry import OfWorkflow, WithLabel, command
@@ -44,7 +45,7 @@ async def failures(
         retry_command += "".join(f" --label {system.quote(clean(pair))}" for pair in label or ())
         # Warn about what a retry executes again before suggesting one.
         say(_consequences.RETRY)
-        say(f"{report.runs} runs failed; to retry the {first_failure.runs} of the first line: {retry_command}")
+        say(f"{count(report.runs, 'run')} failed; to retry the {first_failure.runs} of the first line: {retry_command}")
 
 
 def _row(failure: Failure) -> tuple[object, ...]:

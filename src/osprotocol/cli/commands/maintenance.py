@@ -16,6 +16,7 @@ from typing import Annotated
 import typer
 
 from osprotocol._foundation.urls import is_postgres
+from osprotocol._text.format import count
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import OfWorkflow, WithLabel, command
@@ -55,10 +56,9 @@ async def move(
     address = parse_address(target)
     async with replace(session, url=str(source)).connect():
         pass  # Connecting migrates an older file, and releases the runs of dead workers.
-    count = await asyncio.to_thread(move_all, source, address)
-    session.write(
-        {"runs": count, "to": address.display_url}, f"{count} runs moved; set --db or OSP_URL to the new database"
-    )
+    run_count = await asyncio.to_thread(move_all, source, address)
+    text = f"{count(run_count, 'run')} moved; set --db or OSP_URL to the new database"
+    session.write({"runs": run_count, "to": address.display_url}, text)
 
 
 @command("prune")
@@ -81,7 +81,7 @@ async def prune(
             await _confirm_seconds(session, older_than.strip())
         # Unlike the public `prune`, which returns only a count, this also reports the runs that remain.
         pruned = await client._prune(before, workflow, label or None, started)
-    session.write(pruned if pruned.remaining else {"runs": pruned.runs}, f"{pruned.runs} runs deleted")
+    session.write(pruned if pruned.remaining else {"runs": pruned.runs}, f"{count(pruned.runs, 'run')} deleted")
     if not session.json:
         for remaining in pruned.remaining:
             say(str(remaining))
@@ -95,12 +95,13 @@ async def _confirm_seconds(session: Session, number: str) -> None:
     Raises:
         CommandError: the answer is not yes.
     """
-    say(f"--older-than {number} has no unit, so it means {number} seconds; for days, write {number}d")
+    age = "1 second" if number == "1" else f"{number} seconds"
+    say(f"--older-than {number} has no unit, so it means {age}; for days, write {number}d")
     if session.interactive:
         from osprotocol.cli.interactive.terminal import Terminal
 
         # `fresh` discards what was typed before the question appeared. The answer is None if the input has ended.
-        answer = await Terminal().ask(f"Delete the runs that ended over {number} seconds ago? [y/N] ", fresh=True)
+        answer = await Terminal().ask(f"Delete the runs that ended over {age} ago? [y/N] ", fresh=True)
         if (answer or "").strip().lower() not in ("y", "yes"):
             raise CommandError("nothing was deleted; add a unit to --older-than")
 

@@ -13,7 +13,7 @@ import typer
 from osprotocol._client.engine_access import engine_of
 from osprotocol.cli.commands.requests import Reason, only_open_request
 from osprotocol.cli.commands.runs import find_run_or_request
-from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.exits import CommandError, ExitCode, naming_option
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session, services_of
@@ -44,7 +44,8 @@ async def reassign(
             execution, named_request = await find_run_or_request(client, request)
             # The argument may be a shortened id, or the id of a run. Replace it with the full id of the request.
             request = (named_request or await only_open_request(execution, ("approval", "input"))).id
-        results = await _reassign(client, old, new, request, reason)
+        with naming_option("to", "NEW"):
+            results = await _reassign(client, old, new, request, reason)
     for result in results:
         text = f"{new} answers for {old}" if result.problem is None else f"not reassigned: {result.problem}"
         session.write(result, f"{result.request_id}: {text}")

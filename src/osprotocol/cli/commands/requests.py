@@ -30,7 +30,7 @@ from osprotocol._text.refusals import sounds_like_no
 from osprotocol._text.request_search import has_words
 from osprotocol._text.status import approvals_of, current_approvers, message_without_problem, starters_text, tally
 from osprotocol.cli.commands.runs import all_requests, find_run_or_request
-from osprotocol.cli.exits import CommandError
+from osprotocol.cli.exits import CommandError, naming_option
 from osprotocol.cli.interactive.changes import changed_payload
 from osprotocol.cli.interactive.forms import (
     InputEndedError,
@@ -204,7 +204,9 @@ async def delegate(
     """
     async with session.connect() as client:
         execution, named_request = await find_run_or_request(client, request)
-        delegated = await execution.delegate(to, reason, request_id=named_request.id if named_request else None, by=by)
+        request_id = named_request.id if named_request else None
+        with naming_option("to", "NAME"):
+            delegated = await execution.delegate(to, reason, request_id=request_id, by=by)
         session.write(delegated, f"{delegated.id}: {to} can answer for {by or client.person}")
 
 

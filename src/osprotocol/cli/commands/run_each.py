@@ -15,6 +15,7 @@ from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import BYTE_ORDER_MARK
 from osprotocol._foundation.platform import system
+from osprotocol._text.format import count
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, say, to_json, write
@@ -56,7 +57,7 @@ async def start_each(
     for run_id in run_ids:
         write(run_id)
     advice = "" if session.is_remote else f"; to execute them, start a worker: osp worker {system.quote(clean(target))}"
-    say(f"{len(run_ids)} runs started{advice}")
+    say(f"{count(len(run_ids), 'run')} started{advice}")
     return ExitCode.SUCCESS
 
 
@@ -69,9 +70,9 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
     text = (
         read_stdin(max_bytes=_MAX_FILE_BYTES) if file == "-" else read_file(file, "--each", max_bytes=_MAX_FILE_BYTES)
     )
-    count = sum(1 for _ in _NON_BLANK_LINE.finditer(text))
-    if count > limits.MANY_STARTS:
-        raise LimitExceededError(f"inputs in {file}", count, "MANY_STARTS", limits.MANY_STARTS)
+    input_count = sum(1 for _ in _NON_BLANK_LINE.finditer(text))
+    if input_count > limits.MANY_STARTS:
+        raise LimitExceededError(f"inputs in {file}", input_count, "MANY_STARTS", limits.MANY_STARTS)
     inputs = []
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):
         line = line.lstrip(BYTE_ORDER_MARK)  # Concatenated files can have a byte order mark at the start of any line.

@@ -17,6 +17,7 @@ from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._foundation.platform import system
 from osprotocol._lifecycle.ticks import zone_for_display, zone_named
 from osprotocol._schedule import Schedule
+from osprotocol._text.format import count
 from osprotocol.cli.commands.requests import By
 from osprotocol.cli.commands.run import find_target, input_from
 from osprotocol.cli.commands.runs import write_facts
@@ -278,4 +279,4 @@ async def schedule_backfill(
         return
     for run_id in run_ids:
         write(run_id)
-    say(f"{len(run_ids)} runs of {clean(name)}")
+    say(f"{count(len(run_ids), 'run')} of {clean(name)}")

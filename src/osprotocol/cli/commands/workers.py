@@ -20,6 +20,7 @@ from osprotocol._definition.known_steps import has_process_steps
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.platform import check_embedded, check_posix
+from osprotocol._text.format import count
 from osprotocol.cli.celery import CELERY_GRACE, CeleryApp, attach_bridge, start_bridge
 from osprotocol.cli.django_project import has_app, targets_or_project
 from osprotocol.cli.environment import ConfigurableCommand
@@ -289,7 +290,7 @@ async def evict(
                 ExitCode.CONFLICT,
             )
         run_count = await client.evict(matches[0].id)
-    session.write({"worker": matches[0].id, "runs": run_count}, f"{matches[0].id} evicted, {run_count} runs")
+    session.write({"worker": matches[0].id, "runs": run_count}, f"{matches[0].id} evicted, {count(run_count, 'run')}")
 
 
 @command("workflows")
