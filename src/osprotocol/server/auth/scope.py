@@ -175,11 +175,14 @@ class WorkflowScope:
             if data.get("error"):
                 visible_data["error"] = _HIDDEN_CHILD_ERROR
             return OTHER_WORKFLOW, visible_data
-        # The remaining events about a child do not name its workflow, so look it up by the child's id.
-        is_about_unnamed_child = event_type.startswith("child.") and event_type not in _CHILD_EVENT_TYPES
-        if is_about_unnamed_child and "runId" in data and await self._is_hidden(data["runId"]):
+        if await self._has_id_of_hidden_child(event_type, data):
             data = {key: value for key, value in data.items() if key != "runId"}
         return name, self._scrub(data)
+
+    async def _has_id_of_hidden_child(self, event_type: str, data: dict[str, Any]) -> bool:
+        """Return whether an event that does not name a child's workflow has the id of a hidden child."""
+        is_about_unnamed_child = event_type.startswith("child.") and event_type not in _CHILD_EVENT_TYPES
+        return is_about_unnamed_child and "runId" in data and await self._is_hidden(data["runId"])
 
     async def _is_hidden(self, run_id: str) -> bool:
         """Return whether the run with this id belongs to a hidden workflow."""
