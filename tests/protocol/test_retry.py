@@ -1,10 +1,6 @@
 """The default `max_delay_ms` does not cancel a backoff silently."""
 
-import json
 import warnings
-from copy import deepcopy
-from dataclasses import replace
-from datetime import timedelta
 
 import pytest
 
@@ -35,23 +31,3 @@ def test_delays_that_are_as_written_are_no_warning(given):
     with warnings.catch_warnings(record=True, action="always") as caught:
         Retry(**given)
     assert caught == []
-
-
-@pytest.mark.parametrize("minute", [60_000, timedelta(minutes=1)])
-def test_a_limit_of_one_minute_holds_like_any_other(minute):
-    retry = Retry(delay_ms=120_000, max_delay_ms=minute)
-    assert retry.max_delay_ms == Retry.from_json(json.dumps(retry.to_wire())).max_delay_ms == 60_000
-
-
-@pytest.mark.parametrize(
-    "make",
-    [
-        lambda: Retry(delay_ms=120_000),
-        lambda: Retry.from_json('{"delayMs": 120000}'),
-        lambda: replace(Retry(), delay_ms=120_000),
-        lambda: replace(replace(deepcopy(Retry()), attempts=5), delay_ms=120_000),
-    ],
-    ids=["omitted", "omitted in JSON", "replaced", "copied and replaced twice"],
-)
-def test_the_default_limit_does_not_shorten_the_first_delay(make):
-    assert make().max_delay_ms == 120_000

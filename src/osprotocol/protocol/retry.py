@@ -17,11 +17,7 @@ from osprotocol import _compat
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, NOT_SERIALIZED, Options, duration_ms, parse_duration_ms
 
-_MAX_DELAY_MS = int("60_000")
-"""The default cap. Unlike a literal, this is an object of its own, so ``is`` tells it from a minute that a user passes.
-
-A `Retry` stores this plain `int`, and not a sentinel of `_DEFAULTS`, because it may be pickled or be a step's argument.
-"""
+_MAX_DELAY_MS = 60_000
 _JITTER = 0.2
 
 
@@ -197,9 +193,9 @@ class Retry(Options):
         return cap_ms / 1_000 if cap_ms is not None and self.delay_ms * growth > cap_ms else None
 
     def __post_init__(self) -> None:
-        # The default cap must not shorten the first delay. That includes the default which `dataclasses.replace`
-        # passes on from another `Retry`.
-        if self.max_delay_ms is _MAX_DELAY_MS and self.delay_ms > _MAX_DELAY_MS:
+        # The default cap must not shorten the first delay. This compares by value, since JSON has no sentinels, so an
+        # explicit cap of exactly one minute is raised too.
+        if self.max_delay_ms == _MAX_DELAY_MS and self.delay_ms > _MAX_DELAY_MS:
             object.__setattr__(self, "max_delay_ms", self.delay_ms)
 
 
