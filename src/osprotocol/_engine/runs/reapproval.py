@@ -30,6 +30,7 @@ from osprotocol._lifecycle.positions import downstream_of
 from osprotocol._lifecycle.rules import encode_rules, parse_rules
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.lost_rollbacks import lost_rollbacks
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.retry_plan import hosted_after
@@ -135,11 +136,8 @@ class DecisionReview:
             if record.kind == "child":
                 _mark_for_repetition(record)
                 self.repeats_children = True
-        _check_sagas_stay_whole(copied=source, run=source, history=kept, dropped=dropped_positions)
-        # The operations that follow a dropped record: by position, or inside a `ctx.host` by the order of events.
-        later = dict.fromkeys(
-            (*downstream_of(kept.recorded, dropped_positions), *hosted_after(kept, dropped_positions))
-        )
+        dropped_positions |= _rollbacks_to_drop(copied=source, run=source, history=kept, dropped=dropped_positions)
+        later = _operations_after(kept, dropped_positions)
         still_reusable = [position for position in later if position not in dropped_positions]
         # The first list is executed again, and the second is offered for reuse.
         kept.set_aside(sorted(dropped_positions), still_reusable)
@@ -163,9 +161,10 @@ class DecisionReview:
         # Check every record instead of stopping at the first, because the checks also collect warnings.
         to_ask_again = [record for record in ended_records if self._must_ask_again(record)]
         if run.status is RunStatus.COMPLETED and run.format >= SAGAS and run.parent is not None:
-            # The error names the parent, which would otherwise take the child's outcome without the decision.
+            # The error names the parent, which would otherwise take the child's outcome without the decision. The
+            # result is not needed until the child itself is forked.
             parent = self._transaction.state(run.parent)
-            _check_sagas_stay_whole(parent, run, history, [record.position for record in to_ask_again])
+            _rollbacks_to_drop(parent, run, history, [record.position for record in to_ask_again])
         # `run.event` is the number of the run's last event, so all its gates count.
         if to_ask_again or any(_own_gates_to_copy(self._transaction, run, run.event, self._could_decide)):
             return True
@@ -271,12 +270,19 @@ def _requests_and_children(history: History) -> list[Recorded]:
     return [record for record in candidates if not is_in_rollback(record.position, blocks)]
 
 
-def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, dropped: Collection[str]) -> None:
-    """Reject a new run in which asking again would split a saga.
+def _operations_after(history: History, dropped: Collection[str]) -> dict[str, None]:
+    """Return the positions that follow the `dropped` ones, as an ordered set. In a `ctx.host`, time decides."""
+    return dict.fromkeys((*downstream_of(history.recorded, dropped), *hosted_after(history, dropped)))
 
-    That happens in two cases:
 
-    - The decision comes before the end of a rollback. The new run would reuse work that was undone.
+def _rollbacks_to_drop(copied: RunState, run: RunState, history: History, dropped: Collection[str]) -> set[str]:
+    """Return the positions in the rollbacks that go with the dropped decisions, or reject a run that splits a saga.
+
+    A rollback that a dropped decision has led to cannot be replayed. If it had no undos, it is dropped too, and its
+    saga continues with the new answer. Asking again would split a saga in two cases:
+
+    - The decision comes before the saga, or has led to a rollback with undos. The new run would reuse work that was
+      undone.
     - The decision is inside a saga, after an undo was registered. A rejection would roll the saga back, and undo work
       that the source keeps.
 
@@ -288,19 +294,26 @@ def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, d
     """
     blocks = history.saga_blocks()
     if not (blocks and dropped):
-        return
-    set_aside = {*dropped, *downstream_of(history.recorded, dropped)}
+        return set()
+    advice = (
+        f"a saga of run {run.id} has ended, and rests on a decision that would have to "
+        f"be made again; fork from a step before that saga, but check first: {_consequences.FORK}"
+    )
+    rejection = InvalidTransitionError(copied.id, "be repeated", copied.status.value, advice)
+    lost: set[str] = set()
+    for rollback in lost_rollbacks(history, dropped, {*dropped, *_operations_after(history, dropped)}):
+        if rollback.has_undos:
+            raise rejection
+        lost.update(rollback.positions)
+    set_aside = {*dropped, *downstream_of(history.recorded, (*dropped, *lost))} - lost
     blocks_with_dropped = {block_of(position, blocks) for position in dropped}
     for position, record in history.recorded.items():
         block = block_of(position, blocks)
         loses_rollback = record.last.type == saga_records.ROLLED_BACK and position in set_aside
         keeps_undo = record.last.type == saga_records.UNDO_REGISTERED and position not in set_aside
         if loses_rollback or (keeps_undo and block in blocks_with_dropped):
-            advice = (
-                f"a saga of run {run.id} has ended, and rests on a decision that would have to "
-                f"be made again; fork from a step before that saga, but check first: {_consequences.FORK}"
-            )
-            raise InvalidTransitionError(copied.id, "be repeated", copied.status.value, advice)
+            raise rejection
+    return lost
 
 
 def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:

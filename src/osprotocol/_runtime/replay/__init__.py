@@ -7,6 +7,7 @@
 - `retry_plan.py`: what a retry executes again, and what it may reuse.
 - `finished_cleanups.py`: which cleanup steps a retry warns about.
 - `saga_blocks.py`: the sagas in a history. `saga_outline.py`: how they affect the plan of a retry.
+- `lost_rollbacks.py`: which rollbacks a fork cannot replay, because it requests a decision again.
 - `undone_calls.py`: which calls of a restarted saga need a person's confirmation.
 - `undone_checkpoints.py`: whether a step may continue from its checkpoint.
 
