@@ -26,7 +26,7 @@ from osprotocol._sqlite.database import migrate as prepare_file
 from osprotocol._sqlite.database import translate_errors as file_errors
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.queries import DEATHS
-from osprotocol._store.restore import mark_as_backup
+from osprotocol._store.restore import BACKUP_SETTING, mark_as_backup
 from osprotocol._values.json import encode
 from osprotocol.errors import EngineError
 
@@ -56,6 +56,8 @@ def move(path: Path, address: Address) -> int:
     All rows arrive in one transaction. Only then is the file marked, after which it can no longer be used. An
     interrupted move can be repeated: if the rows have already arrived, only the file is marked.
 
+    A backup on which no worker has run is only copied, so that it can be restored again.
+
     Raises:
         StoreError: the file is in use.
         EngineError: the schema is not empty, or one of the databases failed.
@@ -70,17 +72,21 @@ def move(path: Path, address: Address) -> int:
         # The marker identifies this file and its last event, and is committed with the rows. If the file is used after
         # an interrupted move, the marker no longer matches, and `_check_empty` rejects the stale copy.
         source_marker = encode([str(path), *(sqlite.execute(_LAST_EVENT_SQL).fetchone() or (0, 0))])
+        is_backup = bool(sqlite.execute(QUERIES["find_setting"], (BACKUP_SETTING,)).fetchall())
         postgres.begin_long()
-        if postgres.rows("find_setting", ("moved-from",)) != [(source_marker,)]:
+        # The restore of a backup ends with the commit, so there is never a rest to finish.
+        is_interrupted = not is_backup and postgres.rows("find_setting", ("moved-from",)) == [(source_marker,)]
+        if not is_interrupted:
             _check_empty(postgres, address)
             for table, columns in _tables_to_copy(tables_of(sqlite)):
                 postgres.copy_rows(address.schema, table, columns, sqlite.execute(_select_all(table, columns)))
             _advance_sequences(postgres, address)
             postgres.execute_write("put_setting", ("moved-from", source_marker))
             postgres.end("COMMIT")
-        sqlite.execute("BEGIN IMMEDIATE")
-        sqlite.execute(QUERIES["put_setting"], ("moved-to", address.display_url))
-        sqlite.execute(f"PRAGMA user_version = {MOVED_VERSION}; COMMIT")
+        if not is_backup:
+            sqlite.execute("BEGIN IMMEDIATE")
+            sqlite.execute(QUERIES["put_setting"], ("moved-to", address.display_url))
+            sqlite.execute(f"PRAGMA user_version = {MOVED_VERSION}; COMMIT")
         return int(sqlite.execute("SELECT count(*) FROM runs").get)
 
 

@@ -155,6 +155,38 @@ async def test_a_backup_is_a_file_that_can_be_opened(tmp_path: Path, url: str) -
         assert (await same.result)[1] == "ann"
 
 
+async def backup_of_six_runs(tmp_path: Path) -> Path:
+    await fill(tmp_path / "runs.db")
+    async with connect(tmp_path / "runs.db", worker=False) as client:
+        await client.backup(tmp_path / "backup.db")
+    return tmp_path / "backup.db"
+
+
+async def test_a_backup_can_be_restored_again_after_a_trial(tmp_path: Path, url: str, server: Server) -> None:
+    backup = await backup_of_six_runs(tmp_path)
+    _transfer.move(backup, parse_address(f"{server.url}?schema={new_schema()}"))
+    async with connect(backup, worker=False):  # as `osp move` does first
+        pass
+    assert _transfer.move(backup, parse_address(url)) == 6
+
+
+async def test_a_second_restore_into_the_same_schema_is_rejected(tmp_path: Path, url: str) -> None:
+    """The schema may have changed since, so this is not the rest of an interrupted move."""
+    backup = await backup_of_six_runs(tmp_path)
+    _transfer.move(backup, parse_address(url))
+    with pytest.raises(EngineError, match="already has 6 runs"):
+        _transfer.move(backup, parse_address(url))
+
+
+async def test_a_backup_on_which_a_worker_has_run_refers_to_its_new_database(tmp_path: Path, url: str) -> None:
+    backup = await backup_of_six_runs(tmp_path)
+    async with connect(backup):
+        pass
+    _transfer.move(backup, parse_address(url))
+    with pytest.raises(EngineError, match="its runs were moved"):
+        await connect(backup, worker=False).open()
+
+
 @workflow(name="moving-total")
 async def total(ctx: Context) -> None:
     value = 0

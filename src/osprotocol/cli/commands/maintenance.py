@@ -44,8 +44,8 @@ async def move(
 ) -> None:
     """Move all runs from a database file to a PostgreSQL database.
 
-    Open requests, users and the audit log move too. The file stays, and refers to the new database. If the command is
-    interrupted, run it again.
+    Open requests, users and the audit log move too. The file stays, and refers to the new database unless it is a
+    backup. If the command is interrupted, run it again.
     """
     if not is_postgres(target):
         raise CommandError("URL is not valid; use postgresql://USER@HOST/DATABASE")
