@@ -127,8 +127,9 @@ class Office:
             await execution.cancel("the rejection stands", by=by)
             self.world.mark("an operator cancelled after a rejection")
             return "run.cancel"
-        if asked.reason == "mismatch" and "accept" not in asked.prompt and "greeting_ms" in str(asked.run.inputs[-1]):
-            # Only the old release could continue an interrupted step whose argument has changed.
+        # Only the old release could continue an interrupted step whose argument has changed, or after its bug's error.
+        needs_old_code = "greeting_ms" in str(asked.run.inputs[-1]) or asked.run.sagas.must_fail
+        if asked.reason == "mismatch" and "accept" not in asked.prompt and needs_old_code:
             self.ledger.forced.add(asked.run.id)
             await execution.cancel("its code is gone", by=by, graceful=False)
             return "run.cancel.graceful"

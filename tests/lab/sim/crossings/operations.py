@@ -15,7 +15,7 @@ from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import OPTIONS, Draw
 from tests.lab.sim.crossings.rules import FIXED, OUTAGE, TASKS
-from tests.lab.sim.crossings.runs import Sagas
+from tests.lab.sim.crossings.runs import Run, Sagas
 
 Work = dict[str, Any]
 """One operation as JSON: its `kind`, a unique `label`, its `options`, the `features` that it uses, and more."""
@@ -170,9 +170,14 @@ class Chapter:
         is_unwinding = not isinstance(
             sys.exception(), Exception | asyncio.CancelledError | None
         )  # as when it is parked
-        if run is not None and not run.is_final and not is_unwinding:
+        if run is not None and not (run.is_final or is_unwinding or self._has_lost(run)):
             run.cleanups.add(label)
         await self._effect(label, **more)
+
+    def _has_lost(self, run: Run) -> bool:
+        """Return whether this worker has lost the run. It then cancels hosted code, and records nothing of that."""
+        node = self._ledger.world.turning
+        return run.is_recovered or (node is not None and node.number != run.worker)
 
     async def _do(self, work: Work) -> None:
         if "undo" in work:

@@ -67,7 +67,9 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             if run.workflow in TASKS or all(one.lost_codes <= {run.code} for one in run.lineage):
                 return f"{run} stopped at {data['key']} for a lost claim, but is a task or has lost none of other code"
         case "run.mismatched" if data["key"] != "1" and run.sagas.must_fail and int(data["code"]) > FIXED:
-            run.sagas.is_handed_back = True  # to a worker that still has the bug; nobody may be asked about that
+            # Nobody may be asked while a worker still has the bug. But once that code has got its error, it may have
+            # handled it, and the fix is a mismatch like any other.
+            run.sagas.is_handed_back = run.sagas.bug_block is not None
         case "run.mismatched" if data["key"] != "1":  # releases differ only in their first step
             return f"{run} stopped at {data['key']} with unchanged code: {data['recorded']}, not {data['asked']}"
         case "step.completed" if str(data).startswith(STOPPED):

@@ -47,6 +47,7 @@ class Sagas:
         message: the last that the code has received in a block.
         has_stopped_waiting: a person has let undos begin beside the work of their block.
         must_fail: in this attempt, an error has begun the rollback of a block with the operation `bug`.
+        bug_block: the position of that block, until code with the bug finishes its rollback and gets its error.
         is_abandoned: since then, code without that bug has replayed the block.
         is_handed_back: that code has left the rollback to other code, and no worker has claimed the run since.
     """
@@ -66,6 +67,7 @@ class Sagas:
     was_cut_off: bool = False
     has_stopped_waiting: bool = False
     must_fail: bool = False
+    bug_block: str | None = None
     is_abandoned: bool = False
     is_handed_back: bool = False
 
@@ -107,6 +109,7 @@ class Run:
         inputs: the arguments of each chapter.
         is_under_way: its first commit is over, so no further event is a copy from its source.
         has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
+        is_recovered: it was taken from its last worker, which may not know that yet.
         code: that of its last claim; `lost_codes` are those of the claims that ended without a clean release.
     """
 
@@ -129,6 +132,7 @@ class Run:
     cancelled_by: str | None = None
     is_under_way: bool = False
     has_left: bool = False
+    is_recovered: bool = False
     retries_until_us: int = 0
     code: str | None = None
     lost_codes: set[str | None] = field(default_factory=set)
@@ -230,6 +234,8 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
             run.inputs.append(data)
             run.done, run.has_left = {}, False
             run.cleanups.clear()
+        case "run.claimed" | "run.recovered":
+            run.is_recovered = event.type == "run.recovered"
         case "run.paused":
             run.paused_us = now_us
         case "run.resumed":

@@ -191,7 +191,7 @@ def _enter_rollback(ledger: Ledger, run: Run, block: str, cause: str) -> None:
     owed = {undo for undo, owner in run.sagas.owed.items() if _is_within(owner, block)}
     run.sagas.kept -= owed
     if cause == "error" and any(undo.startswith(BUG) for undo in owed):
-        run.sagas.must_fail = True
+        run.sagas.must_fail, run.sagas.bug_block = True, block
     if cause == "stop":  # it may arrive at the end of the body, where the code cannot see it
         run.sagas.due |= owed
 
@@ -212,6 +212,8 @@ def _enter_answer(ledger: Ledger, asked: Asked, action: str) -> None:
 
 def _enter_undone(ledger: Ledger, run: Run, block: str) -> None:
     sagas = run.sagas
+    if block == sagas.bug_block and int(run.code or 0) <= rules.FIXED:
+        sagas.bug_block = None
     for label, position in list(run.done.items()):
         if _is_within(position, block):
             del run.done[label]
