@@ -150,6 +150,25 @@ def test_the_parameters_of_other_drivers_become_those_of_libpq(query, expected):
     assert settings_of(f"PostgreSQL+asyncpg:///shop?{query}") == {"dbname": "shop", **expected}
 
 
+@pytest.mark.parametrize(
+    "query",
+    [
+        "host=a:5432&host=b:5433",
+        "host=/cloudsql/project:region:db",
+        "port=5433&user=me@corp&database=a%26b",
+        "service=x",
+    ],
+)
+def test_the_shown_url_leads_to_the_same_database(query):
+    url = f"postgresql:///shop?{query}&schema=runs"
+    shown = shown_url(f"{url}&password=Zqx")
+    assert (settings_of(shown), parse_address(shown).schema) == (settings_of(url), "runs")
+
+
+def test_an_ambiguous_url_shows_no_parameters():
+    assert shown_url("postgresql://app:12/Zqx@Wvk?host=Jyf") == "postgresql://..."
+
+
 @pytest.mark.parametrize("url", ["postgresql://", "postgres://u@[::1]:5,b:6/d", "postgresql://%2Frun%2Fpg/a%20b"])
 def test_a_url_of_libpq_keeps_its_meaning(url):
     assert settings_of(url) == conninfo_to_dict(url)

@@ -37,6 +37,8 @@ _SECRET_KEY: Final = re.compile("pass|pwd|secret|key|listen", re.IGNORECASE)
 """Matches the names of parameters whose values may contain a password."""
 _LIBPQ_NAMES: Final = {"ssl": "sslmode", "timeout": "connect_timeout", "database": "dbname"}
 """libpq's name for each parameter that asyncpg or pg8000 names differently."""
+_SHOWN_PARAMETERS: Final = ("service", "host", "hostaddr", "port", "dbname", "user")
+"""The parameters that `Address.display_url` keeps. Without them, a suggested command would reach another database."""
 _SSL_MODES: Final = {"true": "require", "false": "disable"}
 _IGNORED_PARAMETERS: Final = frozenset(
     (
@@ -114,9 +116,16 @@ def parse_address(url: str) -> Address:
         libpq_url += f"?{urlencode(parameters, quote_via=quote)}"
     if is_ambiguous:
         display_url = f"{scheme}..."
-    if schema != "osp":
-        display_url += f"?schema={schema}"
+    display_url += _shown_query({} if is_ambiguous else parameters, schema)
     return Address(libpq_url, schema, listen, display_url, is_ambiguous)
+
+
+def _shown_query(parameters: dict[str, str], schema: str) -> str:
+    """Return the query string of `Address.display_url` with its ``?``; empty if there is nothing to show."""
+    shown = {key: value for key, value in parameters.items() if key in _SHOWN_PARAMETERS}
+    if schema != "osp":
+        shown["schema"] = schema
+    return f"?{urlencode(shown, safe='/,:', quote_via=quote)}" if shown else ""
 
 
 def _reject_misplaced_password(*parts: str, parameters: dict[str, str]) -> None:
