@@ -24,6 +24,7 @@ from typing import Any, NoReturn
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import debugger
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._terminal.display import Display
 from osprotocol._terminal.hints import Hints
@@ -37,13 +38,21 @@ from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.output import clean, say
 from osprotocol.cli.session import Session
 from osprotocol.client import Client
-from osprotocol.errors import InvalidAnswerError, OSProtocolError, RequestClosedError, StaleRequestError
+from osprotocol.errors import (
+    InvalidAnswerError,
+    OSProtocolError,
+    RequestClosedError,
+    StaleRequestError,
+    UnreachableError,
+)
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 _REFRESH_INTERVAL_S = 0.2
+_SERVER_OUTAGE_S = 60.0
+"""How long the command keeps following while the server does not respond, as during a deploy."""
 _WORKER_LOOKUP_TIMEOUT_S = 2.0
 """How long the question after Ctrl-C may wait for the list of workers."""
 
@@ -182,7 +191,7 @@ class Follower:
             if debugger.is_stopped():  # The debugger is using the terminal.
                 await asyncio.sleep(_REFRESH_INTERVAL_S)
                 continue
-            await self._refresh()
+            await self._refresh_when_reachable()
             run = self.execution.snapshot  # Read it once, because each read queries all waiting child runs.
             await self._print_awaited_messages(run)
             await self._print_pause(run)
@@ -191,6 +200,15 @@ class Follower:
             with suppress(TimeoutError):
                 async with asyncio.timeout(_REFRESH_INTERVAL_S):
                     await self._wakeup.wait()
+
+    async def _refresh_when_reachable(self) -> None:
+        """Refresh the display, and try again for `_SERVER_OUTAGE_S` while the server does not respond."""
+        deadline_s = monotonic_s() + _SERVER_OUTAGE_S
+        while monotonic_s() < deadline_s:
+            with suppress(UnreachableError):
+                return await self._refresh()
+            await asyncio.sleep(_REFRESH_INTERVAL_S)
+        return await self._refresh()
 
     def _waits_only_for_others(self) -> bool:
         """Return whether the run waits for requests or messages, none of which this command will answer."""
