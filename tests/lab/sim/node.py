@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +30,7 @@ class Node:
         held_us: until when it does nothing: stopped by the system, or at work in one piece.
         stopped_us: until when the system last stopped it.
         troubled_us: until when it was last stopped, or had to repeat a failed commit.
+        grace_ends_us: when its shutdown gives up the steps that still execute.
         skew_us: how far its wall clock is from the true time; `furthest_us` how far it ever was.
     """
 
@@ -45,6 +47,7 @@ class Node:
         self.commits = 0
         self.queues: frozenset[str] | None = None
         self.grace_ms = limits.SHUTDOWN_GRACE_MS
+        self.grace_ends_us = math.inf
         self.watches: dict[int, SimWatch] = {}
         self.loop = SimLoop(self)
         self._linger_ms = linger_ms

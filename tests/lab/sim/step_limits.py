@@ -103,6 +103,10 @@ class Call:
     until_us: float = math.inf
     pauses: bool = False
 
+    def holds_slot(self, at_us: int) -> bool:
+        """A thread that outlasts its worker's grace period keeps running, but the worker has given up its slot."""
+        return self.node.is_member and at_us < min(self.until_us, self.node.grace_ends_us)
+
     def refusal(self) -> RetryLater:
         """Return the error for a 429."""
         self.pauses = True
@@ -132,7 +136,7 @@ class Meter:
 
     def _check_slots(self, call: Call, calls: list[Call]) -> None:
         """While two releases run, the more generous one decides."""
-        at_work = [other for other in calls if other.until_us > call.began_us and other.node.is_member]
+        at_work = [other for other in calls if other.holds_slot(call.began_us)]
         allowed = max((other.quota.slots or math.inf for other in at_work), default=math.inf)
         self._world.mark("a step filled its limit", len(at_work) == allowed)
         if len(at_work) > allowed:

@@ -197,7 +197,8 @@ class Crossing:
     def _stop(self, node: Node) -> None:
         async def close() -> None:
             await node.connected.wait()
-            self.ledger.stopping.setdefault(node, self.world.now_us)
+            since_us = self.ledger.stopping.setdefault(node, self.world.now_us)
+            node.grace_ends_us = since_us + node.grace_ms * 1_000
             with suppress(EngineError):
                 await node.client.close()
             node.die()
