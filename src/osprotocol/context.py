@@ -436,7 +436,8 @@ class Context(ContextRequests):
         Identical calls, including `ctx.uuid()`, are told apart by the task that makes them. If a pool of tasks takes
         items in no fixed order, give each item a `key`. A task that outlives the coroutine is cancelled, and can begin
         no cleanup step. To let all tasks of an `asyncio.gather` finish, pass ``return_exceptions=True``, and raise the
-        errors that it returns.
+        errors that it returns. If the code loses a `first`, or a sibling in a `gather` fails, it is cancelled as in
+        asyncio, even in a `finally` block. The run's log then has an error.
 
         Example:
             ```python

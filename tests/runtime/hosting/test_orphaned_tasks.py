@@ -1,4 +1,4 @@
-"""`asyncio.gather` raises at the first failure, so its other tasks outlive the hosted code."""
+"""A hosted task loses its cleanup if it outlives the hosted code, or is stopped in the middle. The log says so."""
 
 import asyncio
 from contextlib import suppress
@@ -94,3 +94,40 @@ async def test_it_is_logged_when_the_failure_ends_the_run(is_in_step, always_par
         run = await h.start(flow)
         await h.error(run, RunFailedError)
         assert sum("cleanup is skipped" in line for line in await h.log(run)) == 1
+
+
+async def losing_a_race(work, always_park, race):
+    """Return the effects, and how often the log speaks of a cleanup."""
+    async with EmbeddedHarness(always_park=always_park) as h:
+
+        @h.workflow
+        async def flow(ctx: Context) -> None:
+            await race(ctx, work(ctx, h.note))
+            await ctx.sleep(600)  # a replay follows
+
+        run = await h.start(flow)
+        await h.advance(6)
+        await h.advance(700)
+        assert await h.status(run) == "completed"
+        return h.ledger, sum("cleanup is skipped" in line for line in await h.log(run))
+
+
+async def race_around_a_host(ctx, loser):
+    await ctx.first(ctx.host(loser), ctx.sleep(5))
+
+
+async def race_inside_a_host(ctx, loser):
+    async def framework():
+        await ctx.first(loser, ctx.sleep(5))
+
+    await ctx.host(framework())
+
+
+@pytest.mark.parametrize("race", [race_around_a_host, race_inside_a_host])
+async def test_a_cleanup_that_a_stop_interrupts_is_logged_once(race, always_park):
+    assert await losing_a_race(inside_its_finally, always_park, race) == ([], 1)
+
+
+@pytest.mark.parametrize("race", [race_around_a_host, race_inside_a_host])
+async def test_a_cleanup_that_a_stop_begins_runs_quietly(race, always_park):
+    assert await losing_a_race(before_its_finally, always_park, race) == (["unlock"], 0)

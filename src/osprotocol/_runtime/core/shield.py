@@ -95,7 +95,7 @@ class Shield:
         if is_stopping and self._clock.is_timing_shield:
             return True  # Cancelling the task again would interrupt the step's own cleanup.
         # A foreign await is of something other than a `ctx` operation. `_waits_in_vain` cannot judge that, so it gets
-        # time.
+        # time. So does a `ctx.host`, whose tasks may await anything.
         return self.covers(branch) and (branch.is_in_foreign_await or not self._waits_in_vain(branch, ends_at))
 
     def _waits_in_vain(self, branch: Branch, ends_at: int) -> bool:

@@ -79,6 +79,10 @@ _SKIPPED_CLEANUP = (
     "has left behind, and wait for all tasks: pass return_exceptions=True to asyncio.gather, then raise the errors "
     "that it returns"
 )
+_STOPPED_CLEANUP = (
+    "another branch has finished first or failed while code in ctx.host was in a `finally` or `async with` block, so "
+    "the rest of that cleanup is skipped; check what it has left behind"
+)
 
 
 hosting = cast("ContextVar[Hosted | None]", hosted_code)
@@ -288,16 +292,20 @@ class Hosted:
             self.attempt.cancellation.note_error(error)  # Nothing awaits the task, so the error would be lost.
         self._wake()
 
-    def _report_skipped_cleanup(self) -> None:
-        """Log, once for each run, that the code ended while one of its tasks was still cleaning up.
+    @property
+    def _is_any_caller_in_cleanup(self) -> bool:
+        return any(is_in_cleanup(application_frames(task)) for task in self._callers if task is not None)
+
+    def _report_skipped_cleanup(self, message: str) -> None:
+        """Log, once for each run, that the code ended or was stopped while one of its tasks was still cleaning up.
 
         The line is written together with the run's records, because a failed commit drops ordinary log lines.
         """
         state = self.claim.state
 
         def write(transaction: Transaction) -> None:
-            if not transaction.rows("log_with_message", state.key, _SKIPPED_CLEANUP):
-                transaction.log(LogRow(state.key, transaction.now, "error", _SKIPPED_CLEANUP, state.attempt))
+            if not transaction.rows("log_with_message", state.key, message):
+                transaction.log(LogRow(state.key, transaction.now, "error", message, state.attempt))
 
         is_new = self.attempt.cursor.is_caught_up and not self._has_skipped_cleanup
         if not is_new:
@@ -308,8 +316,8 @@ class Hosted:
 
     def _withdraw_all(self) -> None:
         """Withdraw all unfinished operations, because the code has ended."""
-        if any(is_in_cleanup(application_frames(task)) for task in self._callers if task is not None):
-            self._report_skipped_cleanup()
+        if self._is_any_caller_in_cleanup:
+            self._report_skipped_cleanup(_SKIPPED_CLEANUP)
         for branch, group in list(self._open_operations.items()):
             self._withdraw(branch, group)
 
@@ -338,6 +346,9 @@ class Hosted:
 
         def cancel() -> None:
             assert self._task is not None
+            # A stop lets a branch finish its cleanup, but asyncio raises a cancel wherever a task waits.
+            if self._stop_cause is not None and self._is_any_caller_in_cleanup:
+                self._report_skipped_cleanup(_STOPPED_CLEANUP)
             self._has_seen_cancel |= self._task.cancel(reason)
             self.note_activity()
             self.attempt.barrier.let_hosted_tasks_settle()
@@ -578,7 +589,7 @@ class Hosted:
             is_cleaning_up = isinstance(sys.exception(), asyncio.CancelledError)
             # Parking also cancels tasks, but skips no cleanup, so the code must have ended by itself.
             if self._has_code_ended and is_cleaning_up:
-                self._report_skipped_cleanup()
+                self._report_skipped_cleanup(_SKIPPED_CLEANUP)
             raise asyncio.CancelledError("the run no longer runs here")
 
     # ------------------------------------------------------------ idle detection
