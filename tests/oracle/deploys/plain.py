@@ -17,7 +17,7 @@ from typing import Any
 
 from tests.crash.clock import START_US
 from tests.oracle.deploys.source import source_of
-from tests.oracle.deploys.trees import Block
+from tests.oracle.deploys.trees import Block, waits_in_finally
 from tests.oracle.deploys.world import World, answer_to, delay_s
 from tests.oracle.reference import VirtualLoop
 
@@ -34,7 +34,8 @@ class Plain(World):
         moments: the times at which a wait has ended.
         spans: for each statement, when it began and ended in each pass.
         branch_by_label: the branch of each effect. The effects of a branch and of its ancestors have a certain order.
-        is_certain: no chance was involved. It is if a branch is stopped while it executes, or in its cleanup.
+        is_certain: no chance was involved. It is if a branch is stopped while it executes, or in its cleanup. Also
+            false if the cancel interrupts a `finally` block that an engine lets finish.
     """
 
     def __init__(
@@ -61,6 +62,8 @@ class Plain(World):
             raise error
         self.status = "cancelled" if main.cancelled() else "failed" if error else "completed"
         self.is_certain &= len(set(self.moments)) == len(self.moments) and not self._just_patched
+        spans_in_finally = (span for node in waits_in_finally(program) for span in self.spans[node.number])
+        self.is_certain &= not any(began < self._cancel_ms <= ended for began, ended in spans_in_finally)
 
     # ------------------------------------------------------------------ as the world
 

@@ -23,6 +23,7 @@ STORIES = {
     "hosted code passes a rejection": Story((Node("host", 20, ((REJECTED, STEP),)),), Edit("delete", REJECTED.number)),
     "a retry shifts a draw": Story((COLLECTED, Node("uuid", 22)), Edit("none")),
     "a loser has cleanup": Story((Node("first", 20, HOLDERS),), Edit("none")),
+    "a cancel finds a sleep in a finally": Story((Node("finally", 20, ((), (SLEEP, STEP))),), Edit("none"), cancel=0),
     "one patch has two lines": Story((STEP, SLEEP), Edit("patched move", 1, 2)),
     "a patch is added late": Story((STEP, SLEEP), Edit("late patch of a replacement", 1)),
     "a step is inserted before one that was stopped": Story((SLOW,), Edit("insert", 4, seed=A_STEP)),

@@ -54,6 +54,13 @@ def kinds_in(block: Block) -> set[str]:
     return {node.kind for node, _ in walk(block)}
 
 
+def waits_in_finally(block: Block) -> Iterator[Node]:
+    """The sleeps and the hosted code in `finally` blocks. Unlike a request there, they hold back a cancel."""
+    for outer, _ in walk(block):
+        if outer.kind == "finally":
+            yield from (node for node, _ in walk(outer.blocks[1]) if node.kind in ("sleep", *HOSTS))
+
+
 def has_set(node: Node) -> bool:
     """Whether a statement passes a set, as an argument or as its approvers."""
     return node.kind in SETS or (node.kind == "approval" and node.number % 4 == 0 and node.change != "approvers")
