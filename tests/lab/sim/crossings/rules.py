@@ -373,12 +373,18 @@ def unapproved_payment(ledger: Ledger, run: Run, label: str) -> str | None:
 
 
 def _rejection_before(asked: Asked) -> Asked | None:
-    """Return the rejection that ended the run which this one retries, if the request asks the same again."""
+    """Return the rejection that ended the run which this one retries, if the request asks the same again.
+
+    If an earlier attempt of the retry has had a rejection of its own, that one is newer and takes its place.
+    """
     source = asked.run.source
     if asked.run.origin != "retry" or source is None:
         return None
     same = [one for one in source.requests.values() if one.prompt == asked.prompt]
-    return same[-1] if same and same[-1].outcome == "rejected" else None
+    if not same or same[-1].outcome != "rejected":
+        return None
+    newer = [one for one in asked.run.requests.values() if one.prompt == asked.prompt and one.outcome == "rejected"]
+    return (newer or same)[-1]
 
 
 def _unnamed_rejection(ledger: Ledger, asked: Asked) -> str | None:
