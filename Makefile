@@ -1,4 +1,4 @@
-# Everything happens in .venv, from pinned versions. Needs Python 3.11 or newer, git and make.
+# Everything happens in .venv, from pinned versions. Needs Python 3.15 or newer, git and make.
 # Works with GNU make 3.81, which macOS ships.
 
 SHELL := /bin/bash
@@ -8,8 +8,8 @@ STAMP := $(VENV)/.installed
 EXTRAS := server,mcp,notify,slack,sso,postgres,dev
 PSYCOPG = $(shell grep -o 'psycopg.binary.>=[0-9.]*' pyproject.toml)
 INSTALL := bash .ci/install
-PYTHONS := python3 python3.14 python3.13 python3.12 python3.11 python
-IS_USABLE := import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))
+PYTHONS := python3 python3.15 python
+IS_USABLE := import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 15))
 
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 # One worker more than there are cores, since many tests wait for other processes. The quick tests rarely do.
@@ -64,7 +64,7 @@ define install
 	    if "$$python" -c '$(IS_USABLE)' 2>/dev/null; then found=$$python; break; fi; \
 	  done; \
 	  if [ -z "$$found" ]; then \
-	    echo "make setup: none of $(PYTHONS) on PATH is Python 3.11 or newer with the venv module" >&2; exit 1; \
+	    echo "make setup: none of $(PYTHONS) on PATH is Python 3.15 or newer with the venv module" >&2; exit 1; \
 	  fi; \
 	  echo "Making $(VENV) with $$("$$found" --version)"; \
 	  "$$found" -m venv --clear $(VENV) || exit 1; \
@@ -179,10 +179,10 @@ test-agent-protocols: setup # Run the official suites of MCP and, if you have it
 test-agents-newest: setup # Test with the newest releases of the agent frameworks, in an environment of its own
 	@bash .ci/newest-agents $(SELECT) $(PYTEST_ARGS)
 
-test-django-newest: # Test with the newest Django and Python, in an environment of its own (needs Python 3.12 or micromamba)
+test-django-newest: setup # Test with the newest Django, and with eager tasks, in an environment of its own
 	@bash .ci/newest-django $(PYTEST_ARGS)
 
-test-environments: setup # Record runs with the lowest dependencies, and finish them installed, on the newest Python and dependencies
+test-environments: setup # Record runs with the lowest dependencies, and finish them installed, with the newest
 	@bash .ci/environments
 
 test-celery-suite: setup # Download Celery's own tests, and run them on Celery and on the bridge (needs redis-server)

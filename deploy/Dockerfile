@@ -1,6 +1,6 @@
 # An image with osp and your workflows. Build it in the root of the repository:
 #   docker build -f deploy/Dockerfile -t runs .
-FROM python:3.13-slim
+FROM python:3.15-slim
 
 COPY pyproject.toml README.md LICENSE /tmp/osprotocol/
 COPY src /tmp/osprotocol/src

@@ -38,7 +38,7 @@ def import_file(path: str) -> int:
         for number, row in enumerate(csv.DictReader(file), 2):
             try:
                 orders.append((shop, row["order"], str(Decimal(row["amount"]))))
-            except (KeyError, InvalidOperation):
+            except KeyError, InvalidOperation:
                 raise ValueError(f"line {number} has no order or no amount") from None
     with closing(sqlite3.connect(Path(path).with_name("orders.db"))) as database, database:
         database.execute(TABLE)

@@ -399,7 +399,7 @@ async def publish(options: argparse.Namespace, console: Console, frontend: Plain
             return complain(error.message)
         except RunCancelledError as error:
             return complain(f"not published: {error.reason}")
-        except (EOFError, asyncio.CancelledError):
+        except EOFError, asyncio.CancelledError:
             return complain(f"run {execution.id} waits; start this again to go on with it, or answer it with osp")
     console.print(f"Version {notes.version}, {commits_text(notes.commits)}: {notes.path}", soft_wrap=True)
     return 0

@@ -55,6 +55,6 @@ def _is_sqlite_locked(connection: apsw.Connection) -> bool:
     try:
         connection.execute("BEGIN IMMEDIATE")
         connection.execute("ROLLBACK")
-    except (apsw.BusyError, apsw.ProtocolError):  # the latter: it holds a lock of the log
+    except apsw.BusyError, apsw.ProtocolError:  # the latter: it holds a lock of the log
         return True
     return False

@@ -75,7 +75,7 @@ class Receiving:
                 self._received.put_nowait(Received(first.split()[1], headers, body))
                 writer.write(f"HTTP/1.1 {self.status} So\r\n{self.extra}Content-Length: 0\r\n\r\n".encode())
                 await writer.drain()
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass
         finally:
             writer.close()

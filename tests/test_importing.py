@@ -27,7 +27,8 @@ def loaded() -> set[str]:
 def test_importing_loads_no_other_package(loaded: set[str]) -> None:
     """Pydantic and apsw come when something needs them: they take longer to import than all that is ours."""
     packages = {name.partition(".")[0] for name in loaded}
-    assert packages - sys.stdlib_module_names == {"osprotocol"}
+    standard = {*sys.stdlib_module_names, "_missing_stdlib_info"}  # which is written when Python is built
+    assert packages - standard == {"osprotocol"}
 
 
 def test_importing_leaves_out_what_only_some_programs_need(loaded: set[str]) -> None:

@@ -33,11 +33,12 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: | # the last is the default
-            3.14
-            3.11
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: constraints.txt
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: .node-version
       - uses: mamba-org/setup-micromamba@v2 # for `make test-windows`
       - name: Install the programs that tests need
         run: |
@@ -50,13 +51,9 @@ jobs:
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: make test-full
 
-  newest-python:
-    runs-on: ${{ matrix.os }}
+  macos:
+    runs-on: macos-latest
     timeout-minutes: 30
-    strategy:
-      fail-fast: false
-      matrix:
-        os: [ubuntu-latest, macos-latest]
     steps:
       - uses: actions/checkout@v6
         with:
@@ -64,7 +61,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.14"
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: constraints.txt
       - run: make test
@@ -74,17 +71,13 @@ jobs:
     timeout-minutes: 60
     env:
       TZ: NST3:30NDT # the same zone, as Windows' C library spells it
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.14"]
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: constraints.txt
       - run: python -m venv .venv

@@ -203,7 +203,7 @@ class File(Document):
         if data is None:
             try:
                 data = b64decode(fields["data"], validate=True)
-            except (KeyError, TypeError, ValueError, binascii.Error):
+            except KeyError, TypeError, ValueError, binascii.Error:
                 raise InvalidOptionError("File.data", "must be the content, in base64") from None
         file = cls(data, fields[FILE], fields.get("type"))
         # The digest and the size are optional, but must match the content if they are present.

@@ -14,10 +14,12 @@ class Interrupt:
         self.error, self._left = error, number
         self.where = None
 
-    def __call__(self, frame, event, _):
+    def __call__(self, frame, event, function):
         # Raising as a generator resumes would skip its `finally` blocks, which no signal does.
         is_entry = event == "call" and not frame.f_code.co_flags & inspect.CO_GENERATOR
-        if is_entry or event == "c_return":
+        # Nor does Python handle a signal between `__enter__` and its block, which would leave a lock held.
+        is_return = event == "c_return" and function.__name__ != "__enter__"
+        if is_entry or is_return:
             self._left -= 1
             if self._left < 0:
                 stack = [f"{at.f_code.co_name}:{line}" for at, line in traceback.walk_stack(frame)]

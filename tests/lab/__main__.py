@@ -155,7 +155,7 @@ class Lab:
                     self._running.discard(process)
         try:
             return _share_of(json.loads(out.read_text(encoding="utf-8")))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             tail = log.read_text(encoding="utf-8", errors="replace")[-2_000:]
             failure = Failure(first, f"{problem}:\n{tail}", " ".join(command[:-2]))
             return Share(harness.name, first, 0, time.monotonic() - began, Tally(), [failure])

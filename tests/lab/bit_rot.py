@@ -189,7 +189,7 @@ def _read(connection: apsw.Connection, query: str, arguments: tuple[Any, ...]) -
     try:
         rows = connection.execute(query, arguments)
         return [tuple(one for at, one in enumerate(row) if at not in _DISPLAYED) for row in rows]
-    except (apsw.Error, UnicodeDecodeError):
+    except apsw.Error, UnicodeDecodeError:
         return None
 
 
@@ -226,7 +226,7 @@ def _is_sound(path: Path) -> bool:
     connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
     try:
         return [row[0] for row in connection.execute("PRAGMA integrity_check(3)")] == ["ok"]
-    except (apsw.Error, UnicodeDecodeError):
+    except apsw.Error, UnicodeDecodeError:
         return False
     finally:
         with suppress(apsw.Error):

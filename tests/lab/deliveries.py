@@ -47,7 +47,7 @@ class Died(Exception):
 
 
 @types.coroutine
-def pause() -> Generator[None, None, None]:
+def pause() -> Generator[None]:
     """Somebody else may do something here."""
     yield
 
@@ -253,7 +253,7 @@ class Process:
             self.is_resting = False
         except StopIteration as ended:
             self._work, self.due_at, self.is_resting = None, ended.value, True
-        except (Died, asyncio.CancelledError):
+        except Died, asyncio.CancelledError:
             self._begin()
 
     def _may_die(self, where: str) -> None:

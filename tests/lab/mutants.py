@@ -156,7 +156,7 @@ def _outcome(test: Cases | Node, code: int, out: Path, told: str) -> Outcome:
         ran, failures = _of_cases(out) if isinstance(test, Cases) else _of_tests(out)
     except NotRunError as error:
         return Outcome(0, [], f"{error}\n{told}")
-    except (OSError, ValueError, ElementTree.ParseError):
+    except OSError, ValueError, ElementTree.ParseError:
         return Outcome(0, [], f"it ended with {code} and left no result:\n{told}")
     if code != bool(failures):
         return Outcome(ran, failures, f"it ended with {code}:\n{told}")

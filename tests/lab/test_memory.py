@@ -135,7 +135,7 @@ async def _one(client: Client, number: int) -> None:
                 if event.type == "request.opened":
                     await execution.respond(number)
         await execution.result
-    except (RunFailedError, RunCancelledError):
+    except RunFailedError, RunCancelledError:
         pass
 
 

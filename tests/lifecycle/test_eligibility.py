@@ -226,7 +226,7 @@ def test_random_votes_keep_the_rules(seed: int) -> None:
             if random.random() < 0.2:
                 try:
                     story.do(c.Delegate(person, other, eligibility=standing))
-                except (InvalidOptionError, NotAnApproverError):
+                except InvalidOptionError, NotAnApproverError:
                     continue
                 assert has_seat
                 assert other not in excluded

@@ -174,7 +174,7 @@ ACCEPTED = [
 def accepts(annotation, value):
     try:
         Codec(annotation, "answer").load(json.dumps(value))
-    except (InvalidValueError, TypeError):
+    except InvalidValueError, TypeError:
         return False
     return True
 

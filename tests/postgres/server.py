@@ -158,7 +158,7 @@ def processes_of(data: Path) -> list[int]:
     """The processes of the server that runs on a data folder, the first one first."""
     try:
         server = int((data / "postmaster.pid").read_text(encoding="utf-8").split("\n")[0])
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return []
     children = []
     for status in Path("/proc").glob("[0-9]*/stat"):

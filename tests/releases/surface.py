@@ -86,7 +86,7 @@ def python_breaks(old):
                 continue
             try:
                 forms = _look_up(name)
-            except (ImportError, AttributeError):
+            except ImportError, AttributeError:
                 found[name], gone = "is gone", (*gone, f"{name}.", f"{name}:")
             else:
                 found |= {name + part: reason for part, reason in differences(details, *forms)}

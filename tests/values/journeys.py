@@ -98,7 +98,7 @@ async def carried(client: Any, route: str, annotation: Any, value: Any) -> tuple
             elif route in FROM_OUTSIDE:
                 await run.attend(lambda one: one.respond(value) if route == "answer" else one.approve(value=[value]))
             await run.result
-        except (InvalidValueError, RunFailedError):
+        except InvalidValueError, RunFailedError:
             if route not in ("input", "result"):
                 raise
             return False, True

@@ -101,7 +101,7 @@ def _register(hooks: dict[object, Callable[[Any], Any]], kind: str, argument: st
     name = qualified_name(function)
     try:
         inspect.signature(function).bind(None)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise WorkflowDefinitionError(f"{kind} hook {name}", f"it must take one argument, {argument}") from None
     # Lambdas, nested functions and functions called "_" can share a name, so they are keyed by identity.
     is_named = inspect.isfunction(function) and "<" not in name and function.__name__ != "_"

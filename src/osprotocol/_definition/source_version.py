@@ -41,7 +41,7 @@ def digest_of_source(function: Callable[..., Any], *kinds: type, with_installed:
     try:
         lines, line_number = inspect.findsource(inspect.unwrap(function))
         hasher.update(f"{line_number}\n{''.join(lines)}".encode("utf-8", "surrogatepass"))
-    except (OSError, TypeError, IndexError):  # its source is not available
+    except OSError, TypeError, IndexError:  # its source is not available
         hasher.update(getattr(getattr(function, "__code__", None), "co_code", b""))
     module = sys.modules.get(function.__module__)
     if module is not None:

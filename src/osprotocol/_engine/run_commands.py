@@ -66,7 +66,7 @@ async def commit_command(
         answer_checks.check_no_approval_below(transaction, run, command)
         try:
             decision = transaction.apply(key, complete_command, request_id, actor)
-        except (RequestNotFoundError, InvalidTransitionError):
+        except RequestNotFoundError, InvalidTransitionError:
             # If the request that was probably meant is closed, raise a more helpful error, which says how it was
             # decided.
             if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:

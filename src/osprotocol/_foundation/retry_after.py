@@ -63,5 +63,5 @@ def _parse_http_date(text: str) -> int | None:
     try:
         moment = parsedate_to_datetime(text)
         return from_datetime(moment if moment.tzinfo else moment.replace(tzinfo=UTC))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

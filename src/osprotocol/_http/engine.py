@@ -167,7 +167,7 @@ class HttpEngine:
             self.transport.supports_notes = NOTES in me.features
             self._supports_own_timeout = _OWN_TIMEOUT in me.features
             await self._load_workflows()
-        except (ValueError, TypeError, LookupError, AttributeError):
+        except ValueError, TypeError, LookupError, AttributeError:
             raise EngineError(
                 self.transport.address.url, "not an 'osp serve' server: its response has an unknown form"
             ) from None

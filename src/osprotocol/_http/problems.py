@@ -37,7 +37,7 @@ def error_from_problem(problem: Any, server_url: str) -> OSProtocolError:
             error = error_class(*_lists_to_tuples(arguments))
             # Another release's facts may fit the constructor, and fail only when the message is formatted.
             text = str(error)
-        except (TypeError, ValueError, AttributeError, LookupError):
+        except TypeError, ValueError, AttributeError, LookupError:
             pass
         else:
             detail = str(problem.get("detail"))

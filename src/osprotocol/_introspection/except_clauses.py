@@ -113,7 +113,7 @@ def _resolve(test: Test, frame: FrameType | None) -> list[object] | None:
                 values.append(_plain_attribute(values.pop(), instruction.argval))
             elif instruction.opname.startswith("LOAD_"):
                 values += _variables(instruction, frame)
-    except (AttributeError, LookupError):
+    except AttributeError, LookupError:
         return None
     classes = list(_flattened(values))
     # Anything but a class, such as a property, leaves the test unresolved. `isinstance` could run the user's code.

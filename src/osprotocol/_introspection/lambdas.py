@@ -43,7 +43,7 @@ def lambdas_in(file: str) -> dict[CodeType, LambdaSource]:
         tree = ast.parse("".join(linecache.getlines(file)), file)
         # Code objects are compared by content, so those that are compiled here equal the loaded ones.
         module = compile(tree, file, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return {}
     nodes = [node for node in ast.walk(tree) if isinstance(node, ast.Lambda)]  # Inner lambdas come after outer ones.
     codes = [code for code in codes_in(module) if code.co_name == "<lambda>"]

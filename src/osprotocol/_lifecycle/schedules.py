@@ -60,7 +60,7 @@ def tick_of(seed: str, labels: str) -> Tick | None:
         by_name = RunLabels(decode(labels)).user
         name = str(by_name[SCHEDULE_LABEL])
         at = from_datetime(datetime.fromisoformat(by_name[TICK_LABEL]))
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         return None
     # The ticks of an interval have microseconds, which the label lacks, so try each one.
     candidates = (Tick(name, at + microseconds) for microseconds in range(US_PER_MS))

@@ -94,7 +94,7 @@ def readable_datetime(instant: Any) -> datetime:
     """Return a stored instant as a datetime, or the start of 1970 if the value is damaged."""
     try:
         return to_datetime(instant)
-    except (TypeError, ValueError, ArithmeticError):
+    except TypeError, ValueError, ArithmeticError:
         return to_datetime(0)
 
 
@@ -188,7 +188,7 @@ def failure_reason_of(run_id: str, workflow: str, error: str | None) -> Reason:
     try:
         fields = decode(error)
         return reason_of(run_id, workflow, fields["type"], fields["message"])
-    except (CorruptDatabaseError, LookupError, TypeError, AttributeError):
+    except CorruptDatabaseError, LookupError, TypeError, AttributeError:
         return reason_of(run_id, workflow, "", DAMAGED)
 
 

@@ -102,7 +102,7 @@ def zone_named(name: str) -> ZoneInfo:
         # Always look up the proper spelling, not only after a failure: macOS also finds "europe/berlin", but the
         # workers of a schedule may be on Linux.
         return ZoneInfo(name if name == "UTC" else _zone_by_lower_name().get(name.strip().lower(), name))
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         advice = "use a name such as 'Europe/Berlin', or upgrade the package tzdata"
         raise InvalidOptionError("zone", f"{name!r} is not a time zone; {advice}") from None
 

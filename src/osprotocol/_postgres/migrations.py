@@ -273,7 +273,7 @@ def _try_lock_tables(connection: Connection, address: Address, names: list[str])
             timeout_ms = max(1, int(1_000 * (deadline - monotonic_s())))  # 0 would mean no timeout
             try:
                 connection.run_script(f"SET LOCAL lock_timeout = {timeout_ms}; {lock}")
-            except (errors.LockNotAvailable, errors.DeadlockDetected):
+            except errors.LockNotAvailable, errors.DeadlockDetected:
                 return name, is_exclusive
     return None
 

@@ -109,7 +109,7 @@ def named_arguments(function: Callable[..., Any], args: tuple[Any, ...], kwargs:
     """
     try:
         bound = inspect.Signature(parameters_of(function)).bind_partial(*args, **kwargs)
-    except (TypeError, ValueError):  # a decorator changes them, or the function has no signature
+    except TypeError, ValueError:  # a decorator changes them, or the function has no signature
         return {str(number): value for number, value in enumerate(args, 1)} | kwargs
     bound.apply_defaults()
     # The step of a Django task takes the task's arguments as a list and a dict, and has a function that names them.

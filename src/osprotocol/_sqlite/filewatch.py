@@ -114,5 +114,5 @@ def watch_file(path: Path) -> WriteWatcher | None:
     watcher_class = _WATCHER_BY_PLATFORM.get(sys.platform)
     try:
         return None if watcher_class is None else watcher_class(path)
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return None

@@ -338,7 +338,7 @@ class SqliteStore:
         except apsw.BusyError:
             self._end_turn()
             return False
-        except (apsw.Error, OSProtocolError):
+        except apsw.Error, OSProtocolError:
             pass  # `commit` will meet the same error, and report it
         return True
 
@@ -400,7 +400,7 @@ class SqliteStore:
         try:
             self._write_connection = self._reconnect()
             return transaction.is_stored_in(self._write_connection)
-        except (apsw.Error, OSProtocolError):
+        except apsw.Error, OSProtocolError:
             return False
 
     # ------------------------------------------------ following other processes
@@ -546,7 +546,7 @@ class SqliteStore:
         try:
             version = self._checked_connection().execute("PRAGMA data_version").get
             return bool(version != self._data_version or self._undelivered)
-        except (apsw.Error, StoreError):
+        except apsw.Error, StoreError:
             return True
         finally:
             self.lock.release()

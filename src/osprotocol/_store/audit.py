@@ -242,7 +242,7 @@ def _first_tampered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
                 is_tampered = _digest_of(text) != decode_or(detail, dict, {}).get(_TEXT_DIGEST)
             if is_tampered:
                 return int(number)
-    except (UnicodeDecodeError, CorruptDatabaseError):
+    except UnicodeDecodeError, CorruptDatabaseError:
         return int(number) + 1  # a row after `number` is not valid text; this is the lowest that it can be
     return None
 
@@ -257,7 +257,7 @@ def _first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
                 return expected_number
             previous_hash = str(stored_hash)
             expected_number += 1
-    except (UnicodeDecodeError, CorruptDatabaseError):
+    except UnicodeDecodeError, CorruptDatabaseError:
         return expected_number  # the row has bytes that are not valid text
     return None
 

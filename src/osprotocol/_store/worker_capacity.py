@@ -42,7 +42,7 @@ class WorkerCapacity(NamedTuple):
         stored = decode_or(text or "{}", dict, {})
         try:
             return cls(*(Usage(int(stored[name]["busy"]), int(stored[name]["size"])) for name in cls._fields))
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             return None
 
     def format(self) -> str:

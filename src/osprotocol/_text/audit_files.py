@@ -58,7 +58,7 @@ def parse_period_bound(text: str, option: str, zone: tzinfo | None, *, is_end: b
         if moment.tzinfo is None and zone is not None:
             moment = moment.replace(tzinfo=zone)
         return moment.astimezone(UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         problem = f"{text[:40]!r} is not valid; use a date or time such as 2026-03-31 or 2026-03-31T18:00+02:00"
         raise InvalidOptionError(option, problem) from None
 

@@ -154,7 +154,7 @@ def _is_null_at(redacted: Any, path: Path) -> bool:
     try:
         for part in path:
             redacted = redacted[part]
-    except (LookupError, TypeError):  # it is inside a secret
+    except LookupError, TypeError:  # it is inside a secret
         return False
     return redacted is None
 

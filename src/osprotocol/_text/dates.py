@@ -187,7 +187,7 @@ def _offset_in(zone_name: str, local: datetime) -> str:
         first, second = (local.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
         # A time that the clocks skip does not survive a round trip through UTC.
         exists = first.astimezone(UTC).astimezone(zone).replace(tzinfo=None) == local
-    except (InvalidOptionError, ValueError, OverflowError):
+    except InvalidOptionError, ValueError, OverflowError:
         raise ValueError(f"the time zone {zone_name[:60]} is not known; use a name such as Europe/Berlin") from None
     if not exists:
         raise ValueError(f"{local:%H:%M} does not exist on that day in {zone_name}, because the clocks change")

@@ -167,7 +167,7 @@ def _schemas_of(annotation: Any) -> list[dict[str, Any]]:
             adapter.json_schema(by_alias=by_alias, schema_generator=_QuietSchemaGenerator, mode="serialization")
             for by_alias in (False, True)
         ]
-    except (PydanticUserError, NameError):
+    except PydanticUserError, NameError:
         return []
 
 

@@ -151,7 +151,7 @@ def metadata_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
             raise _invalid_entry_error(
                 pointer, "is for a value with other keys; a gateway must not add or remove any"
             ) from None
-        except (ValueError, zlib.error):
+        except ValueError, zlib.error:
             raise _invalid_entry_error(pointer, "is damaged; pass it on unchanged, or leave it out") from None
     return metadata_by_pointer
 

@@ -181,5 +181,5 @@ def _is_without_parameters(function: Callable[..., Any]) -> bool:
     """Return whether a function is known to take no arguments."""
     try:
         return not inspect.signature(function).parameters
-    except (TypeError, ValueError):  # Some built-ins, such as `str`, have no signature.
+    except TypeError, ValueError:  # Some built-ins, such as `str`, have no signature.
         return False

@@ -140,9 +140,9 @@ def _execute_and_report(arguments: list[str], environment: ExitStack, as_json: b
     except (OSProtocolError, CommandError) as error:
         _report_error(error.code, clean(_redact_passwords(str(error), arguments)), as_json, _error_details(error))
         return exit_code_of(error)
-    except (KeyboardInterrupt, Abort, EOFError):
+    except KeyboardInterrupt, Abort, EOFError:
         return ExitCode.INTERRUPTED
-    except (BrokenPipeError, PipeClosedError):
+    except BrokenPipeError, PipeClosedError:
         # Redirect standard output to /dev/null, or Python would report the broken pipe again when it flushes at exit.
         with suppress(OSError, ValueError):
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

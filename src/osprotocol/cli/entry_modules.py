@@ -79,7 +79,7 @@ def _names_imported_in(module: ModuleType) -> Iterator[str]:
     """
     try:
         tree = ast.parse(inspect.getsource(module))
-    except (OSError, TypeError, SyntaxError):  # The module is empty, is compiled, or was edited after its import.
+    except OSError, TypeError, SyntaxError:  # The module is empty, is compiled, or was edited after its import.
         return
     for statement in _import_statements(tree):
         names = [alias.name for alias in statement.names]

@@ -218,7 +218,7 @@ def importing(location: str) -> Iterator[None]:
         if error.what != "osprotocol.run()":
             raise
         raise CommandError(f"cannot import {location}: {_MAIN_GUARD_ADVICE}", _ERROR_CODE) from None
-    except (OSProtocolError, CommandError):
+    except OSProtocolError, CommandError:
         raise
     except ModuleNotFoundError as error:
         # Distinguish a target that does not exist from a target that imports a missing module.

@@ -109,7 +109,7 @@ def parse_end_time(text: str, option: str) -> datetime:
 def _in_local_zone(local: datetime, option: str) -> datetime:
     try:
         return local.astimezone()
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         raise CommandError(f"{option}: the year {local.year} is out of range") from None
 
 
@@ -210,7 +210,7 @@ def _in_local_notation(text: str, schema: Mapping[str, Any], mark: DecimalMark) 
                 return None
     except AmbiguousError:
         raise
-    except (ValueError, InvalidValueError):
+    except ValueError, InvalidValueError:
         return None  # Validation rejects the value later, with an error that names the field.
 
 

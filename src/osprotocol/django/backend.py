@@ -171,7 +171,7 @@ class Backend(tasks_api.BaseTaskBackend):
         not_found_error = self._package.exceptions.TaskResultDoesNotExist
         try:
             run = osprotocol.blocking().get(str(result_id))
-        except (RunNotFoundError, AmbiguousRunIdError):
+        except RunNotFoundError, AmbiguousRunIdError:
             # The task may have been enqueued in a transaction of this thread that has not committed yet.
             for connection in connections.all(initialized_only=True):
                 for _, callback, _ in connection.run_on_commit:

@@ -11,10 +11,9 @@ A *gate* is a request that was added to a run from outside. An *interrupt* is an
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Protocol
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Protocol, TypeVar
 
 from pydantic import Field, PrivateAttr
-from typing_extensions import TypeVar
 
 from osprotocol._values.attachments import Attachment, attachments_in
 from osprotocol._values.redaction import merge_secrets_schemas

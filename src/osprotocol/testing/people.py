@@ -197,7 +197,7 @@ class People:
                 continue
             try:
                 _, request = await client.find_request(event.data["requestId"])
-            except (RequestNotFoundError, RunNotFoundError):
+            except RequestNotFoundError, RunNotFoundError:
                 continue  # The request's run was deleted.
             if request.status == "open":
                 await self._show(client, clock, request)

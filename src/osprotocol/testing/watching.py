@@ -350,7 +350,7 @@ def _arguments_by_name(definition: StepDefinition, args: tuple[Any, ...], kwargs
     """Return a call's arguments by parameter name. If they cannot be bound, positional ones are keyed by index."""
     try:
         return dict(inspect.Signature(parameters_of(definition.function)).bind(*args, **kwargs).arguments)
-    except (TypeError, ValueError):  # the call fails, or the function has no signature
+    except TypeError, ValueError:  # the call fails, or the function has no signature
         return {**dict(enumerate(args)), **kwargs}
 
 

@@ -131,7 +131,7 @@ def _with_json_changed(data: bytes, chance: Random) -> bytes:
         fields[number] = json.dumps(_with_change(value, chance), ensure_ascii=chance.random() < 0.9).encode(
             "utf-8", "surrogatepass"
         )
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pass
     return FIELD.join(fields)
 

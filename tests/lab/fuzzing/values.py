@@ -107,7 +107,7 @@ def parse_text(data: bytes) -> bool:
             raise Violation(f"refused without a path: {error.problems}") from None
         try:
             fine = _strictly(data)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return False
         if not any("JSON_DEPTH" in told or "recursion limit" in told for _, told in error.problems):
             raise Violation(f"refused although it is {fine!r:.200}: {error}") from None

@@ -122,7 +122,7 @@ def read_words(data: bytes) -> bool:
             try:
                 read(word)
                 accepted = True
-            except (CommandError, InvalidOptionError):
+            except CommandError, InvalidOptionError:
                 pass
     safe = [word for word in words if word != "-" and not word.startswith("@") and "=@" not in word]
     for kind in _KINDS:

@@ -44,7 +44,7 @@ async def through_the_engine(world: World, callers: Callers, tally: Tally) -> No
             history.starts.append(start)
             try:
                 execution = await client.create_run(workflow, start.label).start()
-            except (UnreachableError, TooManyRequestsError):
+            except UnreachableError, TooManyRequestsError:
                 tally.mark("starts of clients that gave up")
             except OSProtocolError as error:
                 history.wrong.append(f"a client could not start {start.label}: {type(error).__name__}: {error}")

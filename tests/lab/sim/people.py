@@ -54,7 +54,7 @@ class Desk:
         for _ in range(_PATIENCE):
             try:
                 return await doing()
-            except (EngineClosedError, RunError):
+            except EngineClosedError, RunError:
                 raise
             except EngineError:
                 self.world.mark("a caller was told of trouble")
@@ -160,7 +160,7 @@ class Desk:
         except RequestClosedError:
             self.world.mark("an answer came too late")
             return False
-        except (RunError, EngineClosedError):
+        except RunError, EngineClosedError:
             return None
         if answered is None:
             return None

@@ -260,7 +260,7 @@ async def test_an_error_that_passes_through_it_still_reaches_the_handler_of_the_
                 await ctx.step(broken)
             finally:
                 await ctx.step(held, "unlock")
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             await ctx.step(note, "refund")
             raise
 
@@ -279,7 +279,7 @@ def after_failure(block):
     async def code(ctx):
         try:
             await ctx.step(broken)
-        except (StepFailedError, asyncio.CancelledError):
+        except StepFailedError, asyncio.CancelledError:
             await block(ctx)
             raise
 
@@ -644,7 +644,7 @@ async def test_a_stopped_branch_still_compensates_before_its_finally_block(clien
     async def loser(ctx):
         try:
             await ctx.step(held.with_options(timeout=2), "work")
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             await ctx.step(note, "refund")
             raise
         finally:

@@ -84,7 +84,7 @@ def read_repeated_sagas(reader: Reader, now: int, run_id: str, retry_id: str | N
         if not _may_have_sagas(preview, run):
             return RepeatedSagas()
         return _repeated_sagas(preview, run, None if retry_id is None else preview.find(retry_id))
-    except (CorruptDatabaseError, OverBudgetError):
+    except CorruptDatabaseError, OverBudgetError:
         return None
 
 

@@ -94,7 +94,7 @@ class ArgumentSearch:
             value = None  # has no leaves, so no word is found below
             if self.fragment in text.lower():  # parsing is slow, and an input without the fragment cannot match
                 value = mask_declared_secrets(from_json(text), secrets_schema_of(text))
-        except (CorruptDatabaseError, ValueError):
+        except CorruptDatabaseError, ValueError:
             return False
         # A leaf is the path and the text of one string, number or boolean in the arguments.
         leaf_pairs = leaves(self._redacted(reader, workflow, value))

@@ -72,5 +72,5 @@ def _has_input(reader: Reader, state: RunState, workflow: Workflow[..., Any], in
         stored_json = read_input(reader.rows, state.key)
         # `read_input` returns None if the run no longer exists.
         return stored_json is not None and workflow.parameters.is_same(stored_json, state.input_digest, input_json)
-    except (InvalidValueError, CorruptDatabaseError):  # the current code could not continue that run
+    except InvalidValueError, CorruptDatabaseError:  # the current code could not continue that run
         return False

@@ -91,7 +91,7 @@ def to_old_json_data(value: Any, first: bool = False, hidden: list[Any] | None =
     try:
         if not _has_iterator(value):
             return from_json(to_json(value))
-    except (PydanticSerializationError, ValueError):
+    except PydanticSerializationError, ValueError:
         if isinstance(value, bytes) and not first:
             return f"<bytes {hashlib.sha256(value).hexdigest()}>"
     # The value has no JSON form, or contains an iterator, so its class stands for it.

@@ -515,7 +515,7 @@ class Hosted:
             if not outcome.done():
                 outcome.set_result(value)
                 self._is_behind = True
-        except (BranchStopped, Unwind, asyncio.CancelledError):
+        except BranchStopped, Unwind, asyncio.CancelledError:
             outcome.cancel()
         except (Exception, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
             if isinstance(error, ChapterEnded):

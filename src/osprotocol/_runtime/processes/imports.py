@@ -84,7 +84,7 @@ def lacks_main_guard(script: str) -> bool:
     """
     try:
         code = compile(Path(script).read_bytes(), script, "exec", dont_inherit=True)
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return False  # the import will report the problem
     return not has_string(code, MAIN)
 

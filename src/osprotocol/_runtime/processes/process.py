@@ -169,7 +169,7 @@ class StepProcess:
         """Send SIGKILL to the process group, and return whether the group had any members."""
         try:
             os.killpg(self._popen.pid, signal.SIGKILL)
-        except (ProcessLookupError, PermissionError):  # macOS raises the second for zombies
+        except ProcessLookupError, PermissionError:  # macOS raises the second for zombies
             return False
         return True
 

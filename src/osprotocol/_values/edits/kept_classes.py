@@ -74,7 +74,7 @@ def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
         _ClassMatcher(schema, old_provenance, fits).copy_classes(old, new, old_tree, new_tree, branches_at(schema))
         bases = {**old_provenance.bases_by_class, **new_provenance.bases_by_class}
         notes = notes_in(after)
-    except (ValueError, TypeError, LookupError, AttributeError):
+    except ValueError, TypeError, LookupError, AttributeError:
         return after  # the metadata is damaged, which is reported when the value is loaded
     layout = to_layout([(new, new_tree)])
     # No class was copied.

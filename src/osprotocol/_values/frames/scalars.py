@@ -153,7 +153,7 @@ def convert(cls: type, value: Any) -> Any:
             scalar = cls(value) if isinstance(value, str | datetime) else None
         else:
             scalar = _convert_to_numpy(cls, value)
-    except (TypeError, ArithmeticError, ValueError):
+    except TypeError, ArithmeticError, ValueError:
         scalar = None
     if scalar is None:
         raise ValueError(message)

@@ -241,7 +241,7 @@ class _ColumnReader:
             self.types += _lines(paths, cls.__name__)
         try:
             contents: list[Any] = from_json(to_json(values))
-        except (PydanticSerializationError, ValueError):
+        except PydanticSerializationError, ValueError:
             raise NotColumnarError from None
         return contents
 

@@ -264,7 +264,7 @@ class ContentReader:
         self.has_secret |= hasattr(atom, "get_secret_value")
         try:
             return from_json(to_json(atom))
-        except (PydanticSerializationError, ValueError):
+        except PydanticSerializationError, ValueError:
             text = str(atom)
             # A default repr contains a memory address, which differs between processes.
             return type(atom).__name__ if " at 0x" in text else text

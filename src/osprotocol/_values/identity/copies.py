@@ -286,7 +286,7 @@ def _shallow_copy(value: Any) -> Any:
     """Return a shallow copy, even of a container subclass for which `copy.copy` fails."""
     try:
         return copy.copy(value)
-    except (TypeError, AttributeError, RuntimeError, NotImplementedError):
+    except TypeError, AttributeError, RuntimeError, NotImplementedError:
         # A subclass that is read-only, or whose constructor needs arguments, cannot be filled the usual way.
         base: Any = next((base for base in (dict, list, set, deque) if isinstance(value, base)), object)
         clone: Any = base.__new__(type(value))

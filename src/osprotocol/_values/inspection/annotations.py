@@ -53,7 +53,7 @@ def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:
     """Return the parameters of a function, or an empty list if it has no signature, like some built-ins."""
     try:
         return list(_signature(function).parameters.values())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return []
 
 

@@ -595,7 +595,7 @@ def _added_field(cls: type, name: str) -> Any:
         compiled = CompiledType(
             get_type_hints(cls, localns={**type_checking_names_in(cls), cls.__name__: cls}, include_extras=True)[name]
         )
-    except (NameError, UnsupportedTypeError):
+    except NameError, UnsupportedTypeError:
         return None
     write = partial(compiled.serializer.to_python, mode="json", fallback=to_json_data, warnings=False)
     schema = core_schema.no_info_plain_validator_function(

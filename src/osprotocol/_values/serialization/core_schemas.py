@@ -77,7 +77,7 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
             schema = cast(Node, list_adapter.core_schema)
     except (PydanticUndefinedAnnotation, NameError) as error:
         raise UnsupportedTypeError(f"the name {error.name!r} in it is not defined; import it in the module") from None
-    except (PydanticUserError, SchemaError, TypeError):
+    except PydanticUserError, SchemaError, TypeError:
         raise UnsupportedTypeError("pydantic has no schema for it") from None
     # Unwrap the list. If the schema has shared definitions, the list is one level further down.
     if schema["type"] == "definitions":
@@ -221,7 +221,7 @@ def run_custom_init(model: Any) -> Any:
     aliases = {name: field.alias for name, field in cls.model_fields.items() if field.alias}
     try:
         instance = cls(**{aliases.get(name, name): part for name, part in fields.items()})
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return model  # The constructor takes other arguments. Whatever it would have set is reported as lost.
     for name, part in fields.items():
         set_field(instance, name, part)

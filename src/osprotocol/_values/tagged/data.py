@@ -227,7 +227,7 @@ def write_with_codec(value: Any, lost: list[str]) -> dict[str, Any]:
         text, restored = Codec[Any](class_named(stored_class_name(cls)), "a value").dump(
             value, lambda _, losses: lost.extend(f"a part of a {cls.__name__} ({loss.text})" for loss in losses)
         )
-    except (OSProtocolError, LookupError):
+    except OSProtocolError, LookupError:
         raise UnstorableError(value) from None
     # `canonical` reduces a value to JSON, so that arrays and classes without an `__eq__` can be compared too.
     if type(restored) is not cls or canonical(restored) != canonical(value):

@@ -243,7 +243,7 @@ def _validation_error(cls: type[ValidationError], fields: dict[str, Any]) -> Val
             # pydantic derives the message from the type. If that fails or differs, a custom error has to carry the
             # message.
             is_builtin = cls.from_exception_data("", [details]).errors()[0]["msg"] == stored_error["msg"]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             is_builtin = False
         if not is_builtin:
             details["type"] = PydanticCustomError(stored_error["type"], stored_error["msg"], stored_error.get("ctx"))

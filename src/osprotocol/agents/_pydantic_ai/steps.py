@@ -442,7 +442,7 @@ class _FunctionCall:
             # This scope makes Pydantic AI run nested durable operations directly, instead of as further steps.
             with durable_unit_scope():
                 result = await self._body()
-        except (WrongTaskError, NoClientError):
+        except WrongTaskError, NoClientError:
             return {"not_a_step": "it uses the context of the workflow"}
         except Exception as error:
             if not delegates:

@@ -45,7 +45,7 @@ class TypePreservingCodec(DurabilityCodec):
         try:
             data = JSON_CODEC.dump(tp, value)
         # The result has no JSON form, but a hook may still convert it to text. Store only the tagged copy.
-        except (PydanticSerializationError, UnicodeDecodeError):
+        except PydanticSerializationError, UnicodeDecodeError:
             return JSON_CODEC.dump(tp, replace(value, result=None)) | {_TYPED_KEY: dump_tagged(result)}
         try:
             typed = dump_tagged(result)

@@ -320,7 +320,7 @@ class _Exchange:
             chunks = [
                 chunk async for chunk in ScopedState(self._request).engine.read_value(detail["id"], large["digest"])
             ]
-        except (NotPermittedError, CorruptDatabaseError):
+        except NotPermittedError, CorruptDatabaseError:
             if self._target_release == FIRST:
                 raise
             return to_json(detail)  # 62416b8 can read the run, and gets the error when it downloads the result

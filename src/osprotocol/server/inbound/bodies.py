@@ -79,7 +79,7 @@ def _decode_text(data: bytes, charset: str | None) -> str:
     name = charset or "utf-8"
     try:
         return data.decode(name)
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         problem = f"is not text in the charset {name[:40]!r}; name the right one in Content-Type"
         raise InvalidValueError("body", (("$", problem),)) from None
 

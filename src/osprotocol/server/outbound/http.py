@@ -118,7 +118,7 @@ class Poster:
             response_via = via if parsed.scheme == "http" else ""
             wait_us = retry_after_us(response_headers, SystemClock().now()) or 0
             return self._result_of(response.status, wait_us, response_via)
-        except (TimeoutError, httpcore2.TimeoutException):
+        except TimeoutError, httpcore2.TimeoutException:
             return SendResult(f"no answer within {_RESPONSE_TIMEOUT_S:g} s{via}")
         except ForbiddenAddressError as error:
             advice = "" if self._private else self._advice("to allow it, run 'osp webhook add' with --private")
@@ -183,7 +183,7 @@ async def _check_for_proxy(host: str, private: bool) -> None:
     try:
         async with asyncio.timeout(_LOOKUP_TIMEOUT_S):
             addresses = await _resolve(host, port=0)  # any port
-    except (socket.gaierror, TimeoutError):
+    except socket.gaierror, TimeoutError:
         addresses = []
     for address in addresses:
         if not is_allowed_address(address, private=private):
@@ -231,7 +231,7 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
         for address in allowed[:-1]:
             try:
                 return await self._backend.connect_tcp(address, port, _CONNECT_TIMEOUT_S, local_address, socket_options)
-            except (httpcore2.ConnectError, httpcore2.ConnectTimeout):
+            except httpcore2.ConnectError, httpcore2.ConnectTimeout:
                 continue
         return await self._backend.connect_tcp(allowed[-1], port, _CONNECT_TIMEOUT_S, local_address, socket_options)
 

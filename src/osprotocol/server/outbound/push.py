@@ -58,7 +58,7 @@ def check_keys(key: str, auth: str) -> None:
     try:
         ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), _base64url_decode(key))
         is_valid = len(_base64url_decode(auth)) == _SECRET_BYTES
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         is_valid = False
     if not is_valid:
         raise InvalidOptionError("device", "the keys of the browser are not valid; reload the page and try again")

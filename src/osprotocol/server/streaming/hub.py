@@ -165,7 +165,7 @@ class Hub:
         while True:
             try:
                 # Start one event before the head, so that the engine notices if a failover has lost that event.
-                events = cast(AsyncGenerator[Event, None], self._engine.events(None, max(0, self._head_cursor - 1)))
+                events = cast(AsyncGenerator[Event], self._engine.events(None, max(0, self._head_cursor - 1)))
                 async with aclosing(events):
                     async for event in events:
                         if event.cursor > self._head_cursor:

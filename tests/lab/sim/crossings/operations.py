@@ -259,7 +259,7 @@ class Chapter:
             block = self._blocks[work["label"]] = _Block(saga)
             try:
                 await self._sequence(work)
-            except (Exception, asyncio.CancelledError):
+            except Exception, asyncio.CancelledError:
                 self._sagas.due |= block.undos
                 raise
         return block

@@ -169,7 +169,7 @@ class ProcessSession:
                 return None
             await self.process.send(frame(request))
             return await self._outcome
-        except (asyncio.CancelledError, OSError):
+        except asyncio.CancelledError, OSError:
             self._on_begin = None
             # After a timeout, the function gets the timeout's error. Otherwise that is None, and it gets a
             # `CancelledError`.

@@ -211,7 +211,7 @@ class _ApprovalCall(RequestCall):
         try:
             # Serialize twice. Parts that differ between the two, such as encrypted fields, cannot be compared.
             converted, converted_again = (decode(approval_text(value, "approved value", "shown")) for _ in range(2))
-        except (InvalidValueError, LimitExceededError):
+        except InvalidValueError, LimitExceededError:
             return  # it is no longer a valid payload, so there is nothing to compare
         approved = with_random_parts(decode(request.answer), converted, converted_again)
         if changes := conversions_between(approved, converted, decode(request.schema) or {}):

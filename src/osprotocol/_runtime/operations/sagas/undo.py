@@ -96,7 +96,7 @@ class UndoCall(StepCall):
             if self._failure is None:  # the error came between tries or before the first, so it has no record yet
                 await self._record_failure(error)
         # These stop the rollback's own task, as when the run leaves memory. They are no failure of the undo.
-        except (Unwind, asyncio.CancelledError, GeneratorExit):
+        except Unwind, asyncio.CancelledError, GeneratorExit:
             raise
         except BaseException as error:  # noqa: BLE001 - such as an extension's panic; no code awaits this branch
             await self._record_failure(RuntimeError(f"the undo raised {summary_of(error)}"))

@@ -33,7 +33,7 @@ def undo_problem(fn: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> s
     definition = step_definition(fn)
     try:
         signature = inspect.signature(definition.function, follow_wrapped=False)  # a decorator may supply arguments
-    except (TypeError, ValueError, NameError):
+    except TypeError, ValueError, NameError:
         return None  # the function has no signature, or has annotations that only a type checker can resolve
     try:
         signature.bind(*args, **kwargs)

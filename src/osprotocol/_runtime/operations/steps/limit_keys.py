@@ -50,7 +50,7 @@ def _arguments_for(key_of: Callable[..., Any], function: Callable[..., Any], pas
     try:
         bound = inspect.signature(function).bind(*args, **kwargs)
         key_signature = inspect.signature(key_of)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return passed  # one of the functions has no signature, or the step's call will fail anyway
     without_defaults = bound.args, bound.kwargs
     bound.apply_defaults()

@@ -120,6 +120,6 @@ class SlackClient:
             raise CallError(
                 f"Slack answered {error_code}{_ADVICE_BY_ERROR.get(error_code, '')}", is_final=is_final
             ) from None
-        except (SlackClientError, OSError, HTTPException, ValueError):
+        except SlackClientError, OSError, HTTPException, ValueError:
             raise CallError("no connection to Slack", is_final=False) from None
         return response_body if isinstance(response_body, dict) else {}

@@ -149,7 +149,7 @@ async def _ended_runs_chart(
     columns = _COLUMNS_BY_PERIOD.get(end - start, _COLUMNS_BY_PERIOD[timedelta(days=1)])
     try:
         histogram = await state.engine.histogram(replace(run_filter, ended_after=start), columns)
-    except (InvalidOptionError, NotPermittedError):
+    except InvalidOptionError, NotPermittedError:
         return None
     link = linker(request)
     cleared_time_filters = dict.fromkeys(TIME_PARAMETERS)

@@ -304,7 +304,7 @@ def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
         SchemaValidator({"type": "decimal", **constraints}).validate_python(text)
     except ValidationError as error:
         raise ValueError(re.sub(r"^(Decimal input|Input) should", "must", error.errors()[0]["msg"])) from None
-    except (SchemaError, ArithmeticError):
+    except SchemaError, ArithmeticError:
         raise ValueError("cannot be checked against the limits of this field") from None
 
 
