@@ -62,7 +62,7 @@ def stub() -> str:
         names = members_of(source).keys() - (vars(written).keys() - set(_EXTENDED))
         body = "\n".join(_members(definition, names)).replace("\n", "\n    ")
         classes.append(f"class {head}:\n    {body}{_OF_MODELS if source is Request else ''}")
-    head = _HEAD.format(imports="\n".join(imports)).replace("from typing_extensions import TypeVar", "")
+    head = _HEAD.format(imports="\n".join(imports))
     head = re.sub(r"\b(\w+) as \1\b", r"\1", head)  # ruff would keep an unused re-export
     text = "\n".join([head, *classes])
     for command in (("check", "--fix-only", "--select=I"), ("check", "--fix-only", "--select=I,F401"), ("format",)):

@@ -147,7 +147,7 @@ async def _blocks_after(client: Client, first: int, count: int) -> int:
     for _ in range(3):
         gc.collect()
     # The interpreter's attribute cache keeps up to 4,096 names alive.
-    (sys._clear_internal_caches if sys.version_info >= (3, 13) else sys._clear_type_cache)()
+    sys._clear_internal_caches()
     return sys.getallocatedblocks()
 
 

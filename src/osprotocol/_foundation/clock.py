@@ -19,8 +19,6 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, Protocol
 
-from osprotocol._foundation.platform import system
-
 US_PER_MS = 1_000
 US_PER_S = 1_000_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -29,8 +27,7 @@ _RECHECK_S = 1.0
 clock was set forward, or the machine slept."""
 # freezegun replaces the functions of `time` in the globals of every module, but does not see them inside a `partial`.
 # If freezegun is already loaded, the time may be frozen by now, so use the originals that it has saved.
-_real_time_ns = partial[int](getattr(sys.modules.get("freezegun.api"), "real_time_ns", time.time_ns))
-_time_ns = system.finer_clock() or _real_time_ns
+_time_ns = partial[int](getattr(sys.modules.get("freezegun.api"), "real_time_ns", time.time_ns))
 _perf_counter = partial[float](getattr(sys.modules.get("freezegun.api"), "real_perf_counter", time.perf_counter))
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from contextvars import Context
@@ -20,7 +19,7 @@ def start_task(
 ) -> asyncio.Task[T]:
     """Create a task whose code does not begin before this call returns, even if the loop's task factory is eager."""
     loop = loop or asyncio.get_running_loop()
-    if sys.version_info >= (3, 12) and is_eager(loop):
+    if is_eager(loop):
         # Constructing the task directly bypasses the factory.
         return asyncio.Task(coroutine, loop=loop, **options)
     return loop.create_task(coroutine, **options)

@@ -1,14 +1,11 @@
 """Releases the local variables that an exception keeps alive through its traceback, such as buffers and locks.
 
 A failed step may hold a lock that its retry needs. A stopped branch may hold operations that it never awaited, which
-would be reported as a missing ``await`` if they were freed later. The only guess here is whether a frame has finished,
-before Python 3.13; see README.md in this folder.
+would be reported as a missing ``await`` if they were freed later.
 """
 
 from __future__ import annotations
 
-import gc
-import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from traceback import walk_tb
@@ -18,8 +15,8 @@ from types import FrameType
 def clear_finished_frames(error: BaseException, *, spared: BaseException | None = None) -> None:
     """Clear the finished frames of an exception, its causes and its members. Attributes and tracebacks stay.
 
-    Unlike `traceback.clear_frames`, this closes no suspended coroutine. A traceback can have one: a connection's reader
-    task catches an error, hands it to the step that waits, and goes on reading.
+    A suspended coroutine keeps its variables. A traceback can have one: a connection's reader task catches an error,
+    hands it to the step that waits, and goes on reading.
 
     Args:
         error: an exception that nobody will inspect further.
@@ -50,15 +47,7 @@ def _linked_errors(error: BaseException, spared: BaseException | None) -> Iterat
 
 def _clear_if_finished(frame: FrameType) -> bool:
     """Delete the variables of a frame whose code has ended, and return whether it has."""
-    if sys.version_info >= (3, 13):
-        with suppress(RuntimeError):  # it is executing or suspended
-            frame.clear()
-            return True
-        return False
-    # Before Python 3.13, `clear` would close a suspended coroutine. CPython's collector tracks a frame only once its
-    # code has ended.
-    if not gc.is_tracked(frame):
-        return False
-    frame.clear()
-    frame.f_locals  # noqa: B018 - empties the copy that a debugger or an error tracker has made by reading it
-    return True
+    with suppress(RuntimeError):  # it is executing or suspended
+        frame.clear()
+        return True
+    return False

@@ -64,7 +64,7 @@ class SqliteReader(Reader):
                 if connection.in_transaction:  # SQLite rolls back by itself after some errors
                     connection.execute("ROLLBACK")
 
-    def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
+    def rows(self, query: str, arguments: Iterable[Any] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a query. `query` is a name in `QUERIES`, or else SQL that a list view has built."""
         self._check()
         with translate_errors(self.path), self._read_lock():  # `reading`, inlined to save six calls
@@ -77,7 +77,7 @@ class SqliteReader(Reader):
         with self.reading() as connection:
             yield from connection.execute(QUERIES[query])
 
-    def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
+    def rows_for_display(self, query: str, arguments: Sequence[Any] = ()) -> list[tuple[Any, ...]]:
         """Return the same as `rows`, but replace invalid UTF-8, so that the rest stays readable."""
         try:
             return self.rows(query, arguments)

@@ -308,7 +308,8 @@ def _dump_ask(rule: Ask) -> dict[str, Any]:
 
 def _load_ask(stored: dict[str, Any]) -> Ask:
     config = ApprovalConfig.from_json(encode(stored["config"]))
-    return Ask(**stored | {"config": config})
+    options: dict[str, Any] = stored | {"config": config}
+    return Ask(**options)
 
 
 def payload_of(rule: Ask, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:

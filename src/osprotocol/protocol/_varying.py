@@ -18,7 +18,7 @@ from collections.abc import Iterator
 # - Each alternative begins only at the start of a word, or at a quote, so that a search takes linear time. That is the
 #   purpose of the leading "(?<!...)".
 # - For the same reason, most repetitions never give back what they have matched: "++" and "*+" are possessive.
-# - Repeated groups are atomic, "(?>...)", not possessive: Debian 12's Python 3.11.2 matches a possessive group wrongly.
+# - Repeated groups are atomic, "(?>...)", which has the same effect.
 _TWO_PART_SUFFIX = r"(?:com?|org|net|ac|gov)\.[a-z]{2}"
 """A two-part ending of a domain, such as ``co.uk``."""
 _END_OF_HOST = r"(?![\w-]|\.\w)"

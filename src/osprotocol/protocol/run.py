@@ -67,14 +67,12 @@ def _is_uuid(value: object) -> bool:
     return uuid is not None and isinstance(value, uuid.UUID)
 
 
+# Both stand for the workflow's result type.
+_R_contra = TypeVar("_R_contra", contravariant=True, default=Any)
+_R = TypeVar("_R", default=Any)
+
 if TYPE_CHECKING:
     from uuid import UUID
-
-    import typing_extensions  # Not at run time, where importing osprotocol must load no other package.
-
-    # Both stand for the workflow's result type. Only `typing_extensions` supports `default` on Python 3.11.
-    _R_contra = typing_extensions.TypeVar("_R_contra", contravariant=True, default=Any)
-    _R = typing_extensions.TypeVar("_R", default=Any)
 
     class _Executes(Protocol):
         @property
@@ -87,14 +85,12 @@ if TYPE_CHECKING:
     # Type checkers see a union. At run time, pydantic needs a class for `isinstance`, which is defined below.
     Connection: TypeAlias = _Executes | _HasCursor
 else:
-    _R_contra = TypeVar("_R_contra", contravariant=True)
-    _R = TypeVar("_R")
 
     class _ConnectionMeta(type(Protocol)):
         """The metaclass that makes any object with `execute` or `cursor` an instance of `Connection`."""
 
         def __instancecheck__(cls, value: object) -> bool:
-            # From Python 3.12, a `Protocol` does not see through `django.db.connection`, which is a proxy.
+            # A `Protocol` does not see through `django.db.connection`, which is a proxy.
             return hasattr(value, "execute") or hasattr(value, "cursor")
 
     class Connection(Protocol, metaclass=_ConnectionMeta):

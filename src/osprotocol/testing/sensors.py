@@ -8,7 +8,6 @@ Both act only while `running` holds an `OwnCode`, which means a workflow's own c
 
 from __future__ import annotations
 
-import cProfile
 import io
 import os
 import random
@@ -83,11 +82,7 @@ def sensing() -> Iterator[list[str]]:
     finally:
         _thread_state.blocks -= 1
         if not _thread_state.blocks:
-            # Before Python 3.12, cProfile installs itself as a profile object that is not callable.
-            if isinstance(_thread_state.before, cProfile.Profile):
-                _thread_state.before.enable()
-            else:
-                sys.setprofile(_thread_state.before)
+            sys.setprofile(_thread_state.before)
         _violations.reset(token)
 
 

@@ -1,9 +1,7 @@
 """The database file on Windows: its names, its locks, its backups and its upgrades."""
 
 import shutil
-import sys
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from unittest import mock
@@ -11,7 +9,6 @@ from unittest import mock
 import pytest
 
 from osprotocol import connect
-from osprotocol._foundation import clock
 from osprotocol._foundation.systems import win32
 from osprotocol._sqlite import database
 from osprotocol._sqlite.locks import WindowsLocks
@@ -123,12 +120,3 @@ def test_an_interrupted_upgrade_replaces_its_earlier_copy(tmp_path):
         open_store(path)
     open_store(path).close()
     assert len(list(tmp_path.glob("runs.db.*"))) == 1
-
-
-def test_the_clock_agrees_with_pythons():
-    second_ns = 10**9
-    assert time.time_ns() - second_ns < win32.time_ns() < time.time_ns() + second_ns
-
-
-def test_a_coarse_clock_is_replaced():
-    assert clock._time_ns is win32.time_ns or sys.version_info >= (3, 13)

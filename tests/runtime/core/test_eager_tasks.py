@@ -1,15 +1,12 @@
 """Runs on a loop whose tasks begin at once. With ``EAGER_TASKS=1``, every async test has such a loop."""
 
 import asyncio
-import sys
 
 import anyio
 import pytest
 
 from osprotocol import Context, connect, step, testing, workflow
 from tests.patience import PATIENCE_S
-
-pytestmark = pytest.mark.skipif(sys.version_info < (3, 12), reason="eager tasks need Python 3.12")
 
 
 @step

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import socket
-import sys
-import warnings
 from base64 import b64encode
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -135,18 +132,7 @@ async def test_web_push_uses_it_and_learns_how_long_to_wait() -> None:
         assert ((await proxy.next()).path, result.wait_us) == (device.endpoint, 7_000_000)
 
 
-@pytest.fixture
-def _leaky_tunnel() -> Iterator[None]:
-    """Before Python 3.11.4, `http.client` leaves the socket of a rejected tunnel to the garbage collector."""
-    with warnings.catch_warnings():
-        if sys.version_info < (3, 11, 4):
-            warnings.filterwarnings("ignore", "unclosed <socket", ResourceWarning)
-        yield
-        gc.collect()
-
-
 @pytest.mark.slow
-@pytest.mark.usefixtures("_leaky_tunnel")
 async def test_sign_in_and_slack_use_it() -> None:
     heads = list[str]()
     async with tunnel(heads, 403) as proxy:

@@ -89,7 +89,7 @@ def _wrap_filter(original: Callable[..., Any]) -> Callable[..., Any]:
         filter_result = original(self, record)
         if not filter_result:
             return filter_result
-        # Since Python 3.12, a filter may return a replacement record, which must be captured and passed on.
+        # A filter may return a replacement record, which must be captured and passed on.
         if isinstance(filter_result, logging.LogRecord):
             record = filter_result
         needs_handlers = _capture(self, record)

@@ -98,9 +98,6 @@ class System(Protocol):
 
     # ------------------------------------------------------------------ this process
 
-    def finer_clock(self) -> Callable[[], int] | None:
-        """Return a more precise replacement for `time.time_ns`; None if that is precise enough to order events."""
-
     def descriptor_limit(self) -> int | None:
         """Return how many files and sockets this process can have open; None if there is no limit."""
 

@@ -191,11 +191,6 @@ def sync_folder(folder: Path) -> None:
 # ---------------------------------------------------------------------- this process
 
 
-def finer_clock() -> None:
-    """Return None, because `time.time_ns` is precise enough here."""
-    return None
-
-
 def descriptor_limit() -> int | None:
     import resource
 

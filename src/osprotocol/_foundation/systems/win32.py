@@ -34,7 +34,6 @@ _SIGNATURES_BY_LIBRARY: dict[str, dict[str, tuple[Any, ...]]] = {
         "GetConsoleMode": (_BOOL, _HANDLE, _POINTER),
         "GetCurrentProcess": (_HANDLE,),
         "GetDriveTypeW": (_DWORD, _TEXT),
-        "GetSystemTimePreciseAsFileTime": (None, _POINTER),
         "LocalFree": (_POINTER, _POINTER),
         "LockFileEx": (_BOOL, _HANDLE, _DWORD, _DWORD, _DWORD, _DWORD, _POINTER),
         "PeekConsoleInputW": (_BOOL, _HANDLE, _POINTER, _DWORD, _POINTER),
@@ -94,19 +93,6 @@ def _allocated() -> Iterator[c_void_p]:
         yield pointer
     finally:
         _function("LocalFree")(pointer)
-
-
-# ---------------------------------------------------------------------- time
-
-# Windows counts time in ticks of 100 ns since 1601.
-_NS_PER_TICK, _TICKS_BEFORE_1970 = 100, 116_444_736_000_000_000
-
-
-def time_ns() -> int:
-    """Return the time since 1970, to better than a microsecond."""
-    ticks = c_uint64()
-    _function("GetSystemTimePreciseAsFileTime")(byref(ticks))
-    return (ticks.value - _TICKS_BEFORE_1970) * _NS_PER_TICK
 
 
 # ---------------------------------------------------------------------- locks

@@ -19,9 +19,8 @@ import stat
 import subprocess
 import sys
 import threading
-import time
 import unicodedata
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import ExitStack, aclosing
 from pathlib import Path
 from typing import NoReturn
@@ -52,7 +51,6 @@ _READ_RIGHTS = 0x1 | 0x8000_0000
 """To read data, and GENERIC_READ."""
 _DEVICE = re.compile(r"(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[1-9¹²³]) *(\..*)?", re.IGNORECASE)
 
-_NEEDED_RESOLUTION_S = 1e-6
 _STOP_MUTEX_VARIABLE = "_OSP_STOP_MUTEX"
 """The environment variable that gives a supervised process the name of its stop mutex; see `start_supervised`."""
 _PLAIN_ARGUMENT = re.compile(r"[\w./\\][\w./\\:=+-]*", re.ASCII)
@@ -168,12 +166,6 @@ def sync_folder(folder: Path) -> None:
 
 
 # ---------------------------------------------------------------------- this process
-
-
-def finer_clock() -> Callable[[], int] | None:
-    """Return a more precise replacement for `time.time_ns`; None if that is precise enough to order events."""
-    is_coarse = time.get_clock_info("time").resolution > _NEEDED_RESOLUTION_S  # 16 ms before Python 3.13
-    return win32.time_ns if is_coarse else None
 
 
 def descriptor_limit() -> int | None:

@@ -12,7 +12,7 @@ server's start time, which distinguishes that server from others and from itself
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 import psycopg
@@ -90,10 +90,10 @@ class CallerServer:
         try:
             if self._connection is None or self._connection.closed:
                 self._connection = psycopg.connect(autocommit=True, prepare_threshold=None, **self._parameters)
-            status: CommitStatus | None
-            [(status,)] = self._connection.execute(
+            rows: Iterable[tuple[CommitStatus | None]] = self._connection.execute(
                 _SQL["status"], {"id": transaction_id, "started_at": server_started_at}
             )
+            [(status,)] = rows
         except psycopg.Error as error:
             raise self._unknown_status_error(f"a second connection to it failed ({str(error).strip()})") from error
         if status is None:

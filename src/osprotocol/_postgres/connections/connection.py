@@ -509,7 +509,7 @@ class Connection:
 def _connect(address: Address, url: str) -> psycopg.Connection[Any]:
     """Open a psycopg connection to `url`, or raise a `StoreError` that has advice and never reveals the password."""
     try:
-        parameters = conninfo_to_dict(url)
+        parameters: dict[str, Any] = conninfo_to_dict(url)
     except psycopg.Error as error:  # libpq's message quotes what it could not parse, which may be the password.
         quotes_only_a_name = str(error).startswith("invalid URI query parameter") and not address.is_ambiguous
         problem = (

@@ -69,7 +69,7 @@ async def traced_try(
     if tracer is None or parent is None or not has_start_span(parent):
         return await execute(None)
     attributes = attributes_of(claim.state) | {"osp.step.name": name}
-    try_attributes = attributes | {
+    try_attributes: dict[str, str | int | float] = attributes | {
         "osp.step.key": position,
         "osp.step.try": number,
         "osp.run.attempt": claim.state.attempt,

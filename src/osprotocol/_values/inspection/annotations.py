@@ -19,6 +19,7 @@ import inspect
 import linecache
 import re
 import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import cache, lru_cache, partial
@@ -32,21 +33,15 @@ from osprotocol.errors import WorkflowDefinitionError
 
 T = TypeVar("T")
 
-if sys.version_info >= (3, 14):
-    from annotationlib import Format, get_annotations
+# Annotations are evaluated on first access, which raises for an undefined name. Strings avoid that.
+_signature = partial(inspect.signature, annotation_format=Format.STRING)
 
-    # From Python 3.14, annotations are evaluated on first access, which raises for an undefined name. Strings avoid
-    # that.
-    _signature = partial(inspect.signature, annotation_format=Format.STRING)
 
-    def _raw_annotations(function: Any) -> dict[str, Any]:
-        try:
-            return get_annotations(function)
-        except NameError:
-            return get_annotations(function, format=Format.STRING)
-
-else:
-    _signature, _raw_annotations = inspect.signature, inspect.get_annotations
+def _raw_annotations(function: Any) -> dict[str, Any]:
+    try:
+        return get_annotations(function)
+    except NameError:
+        return get_annotations(function, format=Format.STRING)
 
 
 def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:

@@ -344,7 +344,8 @@ class CompiledType:
 
     def _definition(self, ref: str) -> Node:
         """Return the node that a ``definition-ref`` refers to. The root of the schema lists all such nodes."""
-        return next(node for node in self.schema["definitions"] if node.get("ref") == ref)
+        definitions: list[Node] = self.schema["definitions"]
+        return next(node for node in definitions if node.get("ref") == ref)
 
     def _check_class(self, node: Node, context: _NodeContext) -> None:
         """Check a class that pydantic can only test with `isinstance`.

@@ -10,10 +10,8 @@ validates or writes a value.
 
 from __future__ import annotations
 
-import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, Final, NamedTuple, TypeAlias, cast
 
@@ -70,7 +68,7 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
         except PydanticUserError:
             # TypeAdapter accepts no config for a dataclass itself, so wrap the type in a list, and unwrap its schema
             # below.
-            with _allow_typing_typed_dict():
+            with compile_lock:
                 list_type: Any = list[with_binary_support(annotation)]  # type: ignore[misc]
                 list_adapter: TypeAdapter[Any] = TypeAdapter(list_type, config=ConfigDict(arbitrary_types_allowed=True))
                 list_adapter.rebuild(raise_errors=True, _types_namespace=type_checking_names_in(annotation))
@@ -83,24 +81,6 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
     if schema["type"] == "definitions":
         return {**schema, "schema": schema["schema"]["items_schema"]}, None
     return schema["items_schema"], None
-
-
-@contextmanager
-def _allow_typing_typed_dict() -> Iterator[None]:
-    """Make pydantic accept `typing.TypedDict` within the block, by patching a private flag.
-
-    On Python 3.11, pydantic rejects that class because it cannot see the configuration of its bases.
-    """
-    module: Any = sys.modules.get("pydantic._internal._generate_schema")
-    with compile_lock:
-        if getattr(module, "_SUPPORTS_TYPEDDICT", True):
-            yield
-            return
-        module._SUPPORTS_TYPEDDICT = True
-        try:
-            yield
-        finally:
-            module._SUPPORTS_TYPEDDICT = False
 
 
 def is_node(part: Any) -> bool:
