@@ -25,16 +25,16 @@ _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
 _RUNS = 50
 _AT_ONCE = 100
-_OF_A_RUN, _OF_A_STEP, _OF_A_VOTE, _OF_A_REPLAYED_STEP = 11_012, 4_473, 22_434, 1_388
-"""Bytecode instructions of Python 3.11 in all threads, those of asyncio and pydantic included.
+_OF_A_RUN, _OF_A_STEP, _OF_A_VOTE, _OF_A_REPLAYED_STEP = 11_356, 4_613, 23_156, 1_382
+"""Bytecode instructions of Python 3.15 in all threads, those of asyncio and pydantic included.
 
-A budget of calls would reward packing decisions into one function. Later versions of Python need fewer instructions.
+A budget of calls would reward packing decisions into one function.
 """
 _ROOM = 1.05
-_OBJECTS = 60
-"""Measured: 53."""
-_OBJECTS_OF_A_CHILD = 22
-"""Measured: 18."""
+_OBJECTS = 100
+"""Measured: 93, of which 37 are dicts. The collector tracks even an empty one."""
+_OBJECTS_OF_A_CHILD = 26
+"""Measured: 22."""
 
 
 @pytest.fixture
@@ -160,7 +160,7 @@ class _Meter:
 
     def trace(self, frame: FrameType, event: str, _: Any) -> Any:
         if event == "call":
-            frame.f_trace = self.trace  # since Python 3.13, the next line has no effect without it
+            frame.f_trace = self.trace  # the next line has no effect without it
             frame.f_trace_opcodes = True
             frame.f_trace_lines = False
         self.count += event == "opcode"
@@ -168,7 +168,6 @@ class _Meter:
 
     async def instructions_of(self, coroutines: list[Any]) -> float:
         before = self.count
-        sys._getframe().f_trace_opcodes = True  # Python 3.12 reports none unless a frame has asked before
         sys.settrace(self.trace)
         try:
             await asyncio.gather(*coroutines)
