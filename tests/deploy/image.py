@@ -47,7 +47,7 @@ class Image:
         self.root = Path(f"/proc/{self._holder.pid}/root{self._folder}/root")
         for folder in Path(sys.base_prefix).parents:  # in the base image, every user can run Python
             inside = self.path(folder)
-            inside.chmod(inside.stat().st_mode | 0o005)
+            inside.chmod(inside.stat().st_mode | 0o055)
         with self.path("/etc/login.defs").open("a") as settings:
             settings.write("\nHOME_MODE 0700\n")  # as since Debian 13
         self.run(_PYTHON, "-m", "venv", _BASE)
