@@ -67,6 +67,15 @@ def crash(how: str) -> int:
     return current_step().attempt
 
 
+@step(process=True, retry=0)
+def crash_deep_down(depth: int) -> None:
+    def descend(left: int) -> None:
+        descend(left - 1) if left else os.abort()
+
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    descend(depth)
+
+
 @step(process=True)
 def report() -> list[Any]:
     current = current_step()

@@ -152,6 +152,17 @@ async def test_a_crash_fails_one_try(how: str, text: str) -> None:
 
 
 @pytest.mark.slow
+async def test_a_crash_whose_report_fills_the_socket_ends_the_step() -> None:
+    async with testing.connect():
+        execution = await calls.start("crash_deep_down", [90])
+        assert await execution.wait() == "failed"
+        lines = await execution.read_logs()
+    [traceback, *_] = [line.fields["traceback"] for line in lines if line.step]
+    assert traceback.count("in descend") == 91
+    assert "in crash_deep_down" in traceback
+
+
+@pytest.mark.slow
 async def test_a_process_that_dies_while_idle_fails_no_step() -> None:
     async with testing.connect():
         [first] = await (await pids.start(1)).result

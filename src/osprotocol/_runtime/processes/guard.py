@@ -35,7 +35,7 @@ def main(requests: int, events: int, lifeline: int, sigterms: int) -> None:
     report_sigterm(sigterms)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # the worker has blocked SIGTERM until here
     # After a crash, such as a segmentation fault, the worker reads the stack from its end of the lifeline.
-    faulthandler.enable(lifeline, all_threads=False)
+    faulthandler.enable(lifeline, all_threads=False, c_stack=False)
     from osprotocol._runtime.processes.child import serve  # after the fork, which keeps the guard small
 
     serve(requests, events)

@@ -91,7 +91,7 @@ class StepProcess:
         from multiprocessing.spawn import get_executable  # `set_executable` helps where Python is embedded
 
         self._on_event, self._on_sigterm = on_event, on_sigterm
-        self._stack_at_sigterm = b""
+        self._stack_at_sigterm = self._stack_at_crash = b""
         self._is_terminated = False
         self.ended: Future[ProcessExit] = Future()
         self.ended.set_running_or_notify_cancel()  # nobody who waits for it can cancel it
@@ -176,14 +176,17 @@ class StepProcess:
     def _supervise(self) -> None:
         """On the supervisor thread, handle the process's events until it ends, and then complete `ended`."""
         readable = select.poll()
-        readable.register(self._events, select.POLLIN)
-        readable.register(self._sigterms, select.POLLIN)
+        # A stack dump is many small writes, which soon fill a socket. Unless they are read, the process never ends.
+        read_by_descriptor = {self._sigterms.fileno(): self._read_sigterm, self._lifeline.fileno(): self._read_crash}
+        for descriptor in (self._events.fileno(), *read_by_descriptor):
+            readable.register(descriptor, select.POLLIN)
 
         def has_event(timeout_ms: int) -> bool:
             ready = dict(readable.poll(timeout_ms))
-            if self._sigterms.fileno() in ready and not self._read_sigterm():
-                # A closed socket stays readable, so polling it further would spin.
-                readable.unregister(self._sigterms)
+            for descriptor, read in read_by_descriptor.items():
+                if descriptor in ready and not read():
+                    # A closed socket stays readable, so polling it further would spin.
+                    readable.unregister(descriptor)
             return self._events.fileno() in ready
 
         def wait() -> bool:
@@ -213,6 +216,15 @@ class StepProcess:
         self._stack_at_sigterm = (self._stack_at_sigterm + chunk)[:_MAX_FAULT_BYTES]
         return bool(chunk)
 
+    def _read_crash(self) -> bool:
+        """Read a chunk of the stack dump of a crash, without waiting. Return whether there was one."""
+        try:
+            chunk = self._lifeline.recv(_MAX_FAULT_BYTES, socket.MSG_DONTWAIT)
+        except OSError:
+            return False
+        self._stack_at_crash = (self._stack_at_crash + chunk)[:_MAX_FAULT_BYTES]
+        return bool(chunk)
+
     def _handle_event(self, event: ProcessEvent) -> None:
         """Pass an event to `on_event`, and send back its answer if it has one."""
         try:
@@ -238,9 +250,8 @@ class StepProcess:
         with suppress(ChildProcessError):
             while True:
                 os.waitpid(-group, 0)
-        fault = b""
-        with suppress(OSError):
-            fault = self._lifeline.recv(_MAX_FAULT_BYTES, socket.MSG_DONTWAIT)
+        self._read_crash()  # the rest of it
+        fault = self._stack_at_crash
         self._events.close()
         self._lifeline.close()
         self._sigterms.close()
