@@ -25,10 +25,11 @@ from osprotocol._store.operations import FunctionOperation, Grouped, Operation
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.error_log import ErrorLog, is_rejection
-from osprotocol.errors import EngineClosedError, WrongLoopError
+from osprotocol.errors import EngineClosedError, StoreError, WrongLoopError
 
 T = TypeVar("T")
 Item = TypeVar("Item")
+_RETRY_S = 0.2
 
 
 class _AwaitedOperation(Operation):
@@ -187,6 +188,23 @@ class Writer:
         """Queue a function to run in a transaction, without waiting for it. It is dropped if the writer is closed."""
         with suppress(EngineClosedError):
             self.put(FunctionOperation(function))
+
+    def execute_with_retries(
+        self, function: Callable[[Transaction], Any], on_result: Callable[[Any], None] = lambda _: None
+    ) -> None:
+        """Queue a function like `execute_nowait`, but retry it while the store fails. Call `on_result` on success.
+
+        A failed commit may have been stored all the same, so repeating the function must do no harm.
+        """
+
+        def done(operation: Operation) -> None:
+            if operation.error is None:
+                on_result(operation.result)
+            elif isinstance(operation.error, StoreError):  # The error is logged already.
+                self._loop.call_later(_RETRY_S, self.execute_with_retries, function, on_result)
+
+        with suppress(EngineClosedError):
+            self.put(FunctionOperation(function, done))
 
     def replace(self, queued: Operation, operation: Operation) -> None:
         """Put `operation` in the place of `queued`, which must have been queued in the current round."""

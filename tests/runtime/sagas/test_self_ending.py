@@ -10,9 +10,11 @@ import pytest
 from osprotocol import Retry, step, testing
 from osprotocol._lifecycle import decide
 from osprotocol._lifecycle.formats import SAGAS
+from osprotocol._lifecycle.saga_records import THREAD_ABANDONED, THREAD_ENDED
 from osprotocol._runtime.operations.sagas.abandoned import AbandonedBlocks
 from osprotocol._runtime.operations.steps import abandoned_threads
-from osprotocol.errors import StepFailedError, TerminalError
+from osprotocol._store.transaction import Transaction
+from osprotocol.errors import StepFailedError, StoreError, TerminalError
 from tests.runtime.connected import connected
 from tests.runtime.sagas.effects import (
     blocking,
@@ -62,6 +64,28 @@ async def test_it_continues_when_the_thread_ends(client, options):
     run = await asking_about_a_thread(client, **options)
     thread_may_end.set()
     await assert_ended_by_itself(client, run, ["charge", "ship", "refund"])
+
+
+def fail_first_commit_of(note_type, monkeypatch):
+    apply, failures = Transaction.apply, [StoreError("runs.db", "the disk is full")]
+
+    def failing(self, key, command, **options):
+        if failures and isinstance(command, decide.c.Note) and command.type == note_type:
+            raise failures.pop()
+        return apply(self, key, command, **options)
+
+    monkeypatch.setattr(Transaction, "apply", failing)
+    return failures
+
+
+@pytest.mark.parametrize("note_type", [THREAD_ABANDONED, THREAD_ENDED])
+async def test_a_failed_commit_hides_neither_the_thread_nor_its_end(note_type, monkeypatch):
+    failures = fail_first_commit_of(note_type, monkeypatch)
+    async with testing.connect() as client:
+        run = await asking_about_a_thread(client, timeout=2)
+        thread_may_end.set()
+        await assert_ended_by_itself(client, run, ["charge", "ship", "refund"])
+    assert not failures
 
 
 @connected

@@ -14,10 +14,9 @@ Downtime is the gaps between the *lifetimes* of the workers that could execute t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any
 
 from osprotocol._engine.runs.downtime import WorkerLifetime, downtimes_of, lifetimes_in, workers_for
 from osprotocol._lifecycle import commands as c
@@ -26,14 +25,12 @@ from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Host
 from osprotocol._runtime.peers import declared_queues
-from osprotocol._store.operations import FunctionOperation, Operation
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Change, Transaction
-from osprotocol.errors import EngineClosedError, StoreError
+from osprotocol.errors import StoreError
 
 _BATCH_SIZE = 250
-_RETRY_S = 0.2
 
 
 class ParentClocks:
@@ -64,7 +61,7 @@ class ParentClocks:
             if state.has_timed_ancestor and state.parent is not None:
                 keys.add(state.parent)
         if keys:
-            self._commit_with_retries(partial(_correct_clocks, keys=sorted(keys)))
+            self._host.writer.execute_with_retries(partial(_correct_clocks, keys=sorted(keys)))
 
     def correct_all(self, after: int = 0) -> None:
         """Correct all parents with a timeout, because this worker has joined or the pauses have changed.
@@ -82,7 +79,7 @@ class ParentClocks:
             if len(keys) == _BATCH_SIZE:
                 self.correct_all(keys[-1])
 
-        self._commit_with_retries(correct_batch, continue_after)
+        self._host.writer.execute_with_retries(correct_batch, continue_after)
 
     async def confirm_timeout(self, key: int) -> bool:
         """Take downtime off the clock of a parent that seems out of time, and return whether it still is.
@@ -108,20 +105,6 @@ class ParentClocks:
             # `confirm` changes nothing outside the transaction, so the store may give it dry runs.
             return await self._host.writer.execute(confirm, is_pure=True)
         return False
-
-    def _commit_with_retries(
-        self, work: Callable[[Transaction], Any], on_result: Callable[[Any], None] = lambda _: None
-    ) -> None:
-        """Queue work for the writer, retry it while the store fails, and call `on_result` with its result."""
-
-        def done(operation: Operation) -> None:
-            if operation.error is None:
-                on_result(operation.result)
-            elif isinstance(operation.error, StoreError):  # The writer has logged the error.
-                self._host.loop.call_later(_RETRY_S, self._commit_with_retries, work, on_result)
-
-        with suppress(EngineClosedError):
-            self._host.writer.put(FunctionOperation(work, done))
 
 
 def _may_pause_or_resume(events: list[Event]) -> bool:

@@ -11,6 +11,7 @@ written to their journals, where the rollback finds them (`sagas/unfinished.py`)
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import Any
 
 from osprotocol._lifecycle import commands as c
@@ -18,6 +19,7 @@ from osprotocol._lifecycle.holds import ancestors
 from osprotocol._lifecycle.saga_records import THREAD_ABANDONED, THREAD_ENDED
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.claim import StepRef
+from osprotocol._store.operations import Operation
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
@@ -72,10 +74,34 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
                 # The rollback may have asked a person about this thread, and can now continue by itself.
                 transaction.apply(run_key, c.WakeRollback())
 
+    _write_in_order(attempt, note_abandoned, ended, note_end)
+
+
+def _write_in_order(
+    attempt: Attempt,
+    note_abandoned: Callable[[Transaction], None],
+    ended: asyncio.Future[Any],
+    note_end: Callable[[Transaction], None],
+) -> None:
+    """Write the first note now, and the second once the first is stored and the thread has ended.
+
+    Both are retried after a failed commit. Nobody else knows of the thread, so the run's next pass cannot restore them.
+    """
     writer = attempt.worker.writer
+
+    def follow_thread(_: object) -> None:
+        ended.add_done_callback(lambda _: writer.execute_with_retries(note_end))
+
+    def on_buffered_write(operation: Operation) -> None:
+        if operation.error is None:
+            follow_thread(None)
+            return
+        # Queue the note before the claim's release, so that the next owner finds it.
+        writer.execute_with_retries(note_abandoned, follow_thread)
+        attempt.claim.lose(operation.error)
+
     # An attempt whose claim is over can no longer write through its own buffer.
-    if claim.is_over:
-        writer.execute_nowait(note_abandoned)
+    if attempt.claim.is_over:
+        writer.execute_with_retries(note_abandoned, follow_thread)
     else:
-        attempt.write_buffer.transact(note_abandoned)
-    ended.add_done_callback(lambda _: writer.execute_nowait(note_end))
+        attempt.write_buffer.transact(note_abandoned, on_buffered_write)
