@@ -179,7 +179,7 @@ test-agent-protocols: setup # Run the official suites of MCP and, if you have it
 test-agents-newest: setup # Test with the newest releases of the agent frameworks, in an environment of its own
 	@bash .ci/newest-agents $(SELECT) $(PYTEST_ARGS)
 
-test-django-newest: setup # Test with the newest Django, and with eager tasks, in an environment of its own
+test-django-newest: setup # Test with the newest and the oldest Django, and with eager tasks, in an environment of its own
 	@bash .ci/newest-django $(PYTEST_ARGS)
 
 test-environments: setup # Record runs with the lowest dependencies, and finish them installed, with the newest
