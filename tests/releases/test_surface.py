@@ -4,6 +4,7 @@ import re
 from abc import ABC, abstractmethod
 from dataclasses import fields
 from functools import cache
+from unittest import mock
 
 import pytest
 
@@ -48,9 +49,10 @@ SAME_MEANING = {"osprotocol.connect:connect(worker=)"}
 def breaks_of(release):
     names = surface.recorded(release, "python")
     # tests/agents checks the modules that need a framework.
-    found = surface.python_breaks(
-        {name: names[name] for name in names if not name.startswith(surface.FRAMEWORK_MODULES)}
-    )
+    wanted = {name: names[name] for name in names if not name.startswith(surface.FRAMEWORK_MODULES)}
+    # The backend for Django's tasks asks at import whether the project uses the backport, and here is no project.
+    with mock.patch("django.apps.apps.is_installed", return_value=False):
+        found = surface.python_breaks(wanted)
     for part, entries in today().items():
         found |= surface.breaks(surface.recorded(release, part), entries)
     return found

@@ -46,7 +46,9 @@ class _Watch:
             self.is_awake = False  # what follows may itself be audited
             told = f"{event} {arguments[:2]!r}"
             is_shown = (event in _READING and _is_of_traceback()) or _is_empty_frame(event, arguments)
-            if not told.startswith(self.allowed) and not is_shown:
+            # Python makes a function of the annotations that it has compiled, to give them as strings.
+            reads_annotations = event == "function.__new__" and arguments[0].co_name == "__annotate__"
+            if not (told.startswith(self.allowed) or is_shown or reads_annotations):
                 self.seen.append(told[:300])
             self.is_awake = True
 
