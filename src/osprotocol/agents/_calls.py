@@ -65,6 +65,7 @@ class CallRecord:
             `_guards.py` describes ``guards``, and `_claude/calls.py` lists the fields of Claude's calls.
         decisions: the decisions about the call in this pass, by a digest of its tool and arguments, so that further
             tries do not ask people again. They are not stored.
+        was_passed_by_old_release: release 0.3.0 continued past the model's response that has this call.
         _key_prefix: the prefix of the run's idempotency keys.
         _try_counts: the number of tries in this pass, by a digest of their tool and arguments, oldest first.
         _passage_counts: how often the call has gone through each stage of guards in this pass.
@@ -73,6 +74,7 @@ class CallRecord:
     def __init__(self, storage: CallStorage | None = None) -> None:
         self._storage = storage
         self.decisions: dict[str, Any] = {}
+        self.was_passed_by_old_release = False
         # A key begins with a prefix that belongs to its run.
         self._key_prefix = "" if storage is None else key_prefix()
         self._try_counts, self._passage_counts = Counter[str](), Counter[str]()
@@ -229,7 +231,11 @@ class ResponseCalls:
 
     def _create_record(self, index: int | None, call: ModelToolCall) -> CallRecord:
         """Create the record of a call. `index` is None for a call that is not in the model's response."""
-        return CallRecord.in_code([self._name, call.id], index, call.tool, call.arguments)
+        record = CallRecord.in_code([self._name, call.id], index, call.tool, call.arguments)
+        # This is decided now. By the time that the call begins, a parallel one may have taken the replay to its end.
+        run = workflow_run()
+        record.was_passed_by_old_release = run is not None and run.was_passed_by_old_release()
+        return record
 
     def find(self, call: ModelToolCall) -> CallRecord:
         """Return the record of a call that has not been taken, creating one if middleware has made the call up.

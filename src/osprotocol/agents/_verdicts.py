@@ -284,7 +284,7 @@ class CallVerdict:
             return self._rule_before_patterns()
         # Release 0.3.0 did not record that a guard (middleware or a guardrail) blocked a call. If it continued past
         # this call without executing it, the call may have been blocked, so ask a person.
-        if isinstance(self._current_rule, Allow) and self._form and self._run.was_passed_by_old_release():
+        if isinstance(self._current_rule, Allow) and self._record.was_passed_by_old_release:
             return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
         return None
 
