@@ -9,9 +9,9 @@ from tests.files import ROOT
 from tests.gate.rotation import SLICES
 
 PINS_BY_VERSION = {
-    # The oldest packages that it allows, and that run on our Python. The others have those of their time.
-    "5.4": {"celery": "5.4.0", "kombu": "5.3.4", "billiard": "4.2.1", "redis": "4.5.2"},
-    "5.5": {"celery": "5.5.3", "kombu": "5.5.4", "billiard": "4.2.1", "redis": "5.2.1"},
+    # The oldest packages that it allows. The others have those of their time. Older billiards fail on our Python.
+    "5.4": {"celery": "5.4.0", "kombu": "5.3.4", "billiard": "4.2.4", "redis": "4.5.2"},
+    "5.5": {"celery": "5.5.3", "kombu": "5.5.4", "billiard": "4.2.4", "redis": "5.2.1"},
     "5.6": {"celery": "5.6.3", "kombu": "5.6.2", "billiard": "4.2.4", "redis": "6.4.0"},
 }
 NEWEST = "5.7"
