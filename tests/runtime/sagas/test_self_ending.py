@@ -366,6 +366,47 @@ async def test_a_cancel_meanwhile_lets_it_finish(client):
 
 
 @connected
+async def test_a_block_that_rolled_back_beside_it_before_a_cancel_begins_again_in_the_retry(client):
+    def both(work):
+        return lambda ctx: ctx.gather(order(wait, (note, "beside"))(ctx), order(work, (held, "refund"))(ctx))
+
+    run = await start(client, both(buggy))
+    await client.crash()
+    deploy(both(deliver))
+    async with testing.connect(beside=client) as heir:
+        again = await heir.get(run.id)
+        await heir.clock.settle()
+        assert done[-1] == "beside"
+        await again.cancel()
+        await heir.clock.settle()
+        gate("refund").set()
+        await again.wait()
+        done.clear()
+        retry = await again.retry()
+        await retry.send("go")
+        assert (await retry.wait(), done) == ("completed", ["charge", "charge", "deliver"])
+
+
+@connected
+async def test_a_retry_keeps_a_later_rollback_of_that_block_whose_error_was_handled(client):
+    def then_waiting(work):
+        async def code(ctx):
+            await with_fallback(order(work))(ctx)
+            await wait(ctx)
+
+        return code
+
+    async with after_deploy(client, then_waiting(buggy), then_waiting(fail)) as run:
+        second = await run.retry()
+        await client.clock.settle()
+        await second.cancel()
+        await second.wait()
+        third = await second.retry()
+        await third.send("go")
+        assert (await third.wait(), done) == ("completed", ["refund", "charge", "refund", "deliver"])
+
+
+@connected
 async def test_code_that_lacks_a_recorded_undo_is_still_a_mismatch(client):
     async def without_undo(ctx):
         async with ctx.saga():

@@ -45,6 +45,7 @@ from osprotocol._runtime.replay.saga_blocks import (
 from osprotocol._runtime.replay.summaries import Accepts, DeliveredCancel, EventCounts, TimerShifts
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import (
+    AbandonedSaga,
     DiscardedSaga,
     OfferedSaga,
     OldCode,
@@ -405,6 +406,8 @@ class History:
                 del by_position[position]
         for position in filter(is_inside, blocks):
             self.note_patch(position, DiscardedSaga(blocks[position].branch).name)
+            # This marker is at the saga's own position, where it would apply to the saga that begins there next.
+            self.markers.remove(position, AbandonedSaga())
         # Rebuild the index without the markers in the discarded branches. `is_discarded` relies on the `DiscardedSaga`
         # markers that were just added.
         old_markers = self.markers

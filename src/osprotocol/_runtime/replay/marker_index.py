@@ -77,7 +77,7 @@ class MarkerIndex:
         self._positions_with_cleanup |= dict.fromkeys((position, *groups_around(position)))
 
     def remove(self, position: str, marker: Marker) -> None:
-        """Remove a marker, if it is stored. Not for cleanup or saga markers, whose indexes only grow."""
+        """Remove a marker, if it is stored. Not for the markers that `add` indexes, since indexes only grow."""
         self.stored.pop((position, marker.name), None)
 
     def has(self, position: str, marker: Marker) -> bool:

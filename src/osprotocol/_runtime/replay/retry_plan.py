@@ -74,7 +74,7 @@ def plan_retry(history: History, causes: Sequence[str], *, is_automatic: bool = 
     )
     if failures_to_repeat is None:
         return RetryPlan()
-    # Sagas also begin again if they are a cause and were stopped, or if a cancel or timeout rolled them back.
+    # Sagas also begin again if they are a cause and were stopped, or if they were interrupted from outside the code.
     stopped_sagas = filter(sagas.was_stopped, causes)
     to_repeat = _without(
         [*failures_to_repeat, *stopped_sagas, *sagas.interrupted_blocks()], sagas.unrepeatable_failures(failures)

@@ -15,7 +15,8 @@ Terms:
   something else: a word for why a block rolled back.
 - The *repeats* are the positions of the failures that the retry executes again.
 - A block is *stopped* if it rolled back because a parallel branch failed or won a race. It is *interrupted* if the
-  reason was a cancel or the run's timeout.
+  reason came from outside the code: a cancel, the run's timeout, or a deploy that *abandoned* it
+  (`operations/sagas/abandoned.py`).
 - `reached` has the number of the last operation in each branch. With it, `is_past(reached, next_position(p))` asks
   whether any operation comes after ``p`` (`_lifecycle/positions.py`).
 """
@@ -41,6 +42,7 @@ from osprotocol._runtime.replay.saga_blocks import (
     last_undo_number_by_block,
     outermost_rolled_back,
 )
+from osprotocol._runtime.stored.markers import AbandonedSaga
 
 _INTERRUPTION_CAUSES = ("cancel", *saga_records.HALTING_CAUSES)
 """The causes of a rollback that come from outside the code: a cancel, the run's timeout, or the end of its cleanup
@@ -163,11 +165,16 @@ class SagaOutline:
         return unrepeatable
 
     def interrupted_blocks(self) -> list[str]:
-        """Return the blocks that rolled back because of a cancel or the run's timeout.
+        """Return the blocks that rolled back because of a cancel or the run's timeout, or were abandoned.
 
-        A replay would never get to such a rollback, so these blocks have to begin again.
+        The code does not lead to such a rollback, so these blocks have to begin again.
         """
-        return [position for position, block in self.rolled_back_blocks.items() if block.cause in _INTERRUPTION_CAUSES]
+        markers = self._full_history.markers
+        return [
+            position
+            for position, block in self.rolled_back_blocks.items()
+            if block.cause in _INTERRUPTION_CAUSES or markers.has(position, AbandonedSaga())
+        ]
 
     def blocks_ended_after_interruption(self) -> list[str]:
         """Return the blocks whose rollback ended after a cancel or the run's timeout, whatever had caused it."""
