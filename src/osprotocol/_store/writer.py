@@ -17,6 +17,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, TypeVar, cast
 
 from osprotocol._foundation.clock import loop_s
@@ -190,21 +191,32 @@ class Writer:
             self.put(FunctionOperation(function))
 
     def execute_with_retries(
-        self, function: Callable[[Transaction], Any], on_result: Callable[[Any], None] = lambda _: None
+        self,
+        function: Callable[[Transaction], Any],
+        on_result: Callable[[Any], None] = lambda _: None,
+        *,
+        retry: Callable[[], None] | None = None,
+        is_pure: bool = False,
     ) -> None:
-        """Queue a function like `execute_nowait`, but retry it while the store fails. Call `on_result` on success.
+        """Queue a function like `execute_nowait`, but retry it while the store fails.
 
         A failed commit may have been stored all the same, so repeating the function must do no harm.
+
+        Args:
+            function: does the work in the transaction.
+            on_result: called with the result of `function` after the commit.
+            retry: called for a retry, instead of queueing the same `function` again.
+            is_pure: whether the first try of `function` may get dry runs; see `FunctionOperation`.
         """
 
         def done(operation: Operation) -> None:
             if operation.error is None:
                 on_result(operation.result)
             elif isinstance(operation.error, StoreError):  # The error is logged already.
-                self._loop.call_later(_RETRY_S, self.execute_with_retries, function, on_result)
+                self._loop.call_later(_RETRY_S, retry or partial(self.execute_with_retries, function, on_result))
 
         with suppress(EngineClosedError):
-            self.put(FunctionOperation(function, done))
+            self.put(FunctionOperation(function, done, is_pure=is_pure))
 
     def replace(self, queued: Operation, operation: Operation) -> None:
         """Put `operation` in the place of `queued`, which must have been queued in the current round."""

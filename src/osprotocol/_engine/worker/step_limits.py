@@ -16,12 +16,9 @@ if the database loses them.
 
 from __future__ import annotations
 
-import asyncio
 from collections import defaultdict
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
-from typing import Any
 
 from osprotocol._definition.known_steps import options_of_steps
 from osprotocol._definition.options import StepOptions
@@ -30,12 +27,10 @@ from osprotocol._foundation.clock import US_PER_S, Clock
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.step_limits import DeclaredLimit, LimitedCall, StepSlot
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._store.operations import FunctionOperation, Operation
+from osprotocol._store.operations import Operation
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
-from osprotocol.errors import EngineClosedError, StoreError
 
-_RETRY_S = 0.2
 _TRIM_EVERY_US = 60 * US_PER_S
 """The least interval between deletions of the starts that no longer count against a rate."""
 
@@ -100,7 +95,8 @@ class StepLimits:
         is_committed = self.is_held_by_slot.pop(slot)
         # A pure operation shares its reads with others, but may overtake earlier operations. So the release is pure
         # only if the request for the slot has been committed.
-        self._commit(partial(step_admission.release, slot=slot, pause_ms=pause_ms), is_pure=is_committed)
+        free_slot = partial(step_admission.release, slot=slot, pause_ms=pause_ms)
+        self._writer.execute_with_retries(free_slot, is_pure=is_committed)
 
     def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
         """Pass the capacity that is reserved for a woken step on to the next, because the step cannot use it now."""
@@ -140,7 +136,7 @@ class StepLimits:
             step_admission.rewrite_slots(transaction, worker_key, held_slots)
 
         # A retry starts from the beginning, because other slots may be held by then.
-        self._commit(restate, retry=partial(self.resync_slots, worker_key))
+        self._writer.execute_with_retries(restate, retry=partial(self.resync_slots, worker_key))
 
     def recheck_queues(self, after: str = "") -> None:
         """Wake the first try in each queue whose limit this process does not declare in the same way.
@@ -155,35 +151,7 @@ class StepLimits:
                 self.recheck_queues(last_queue)
 
         check_batch = partial(step_admission.wake_if_limit_changed, declared=_declarations(), after=after)
-        self._commit(check_batch, on_result=continue_after)
-
-    def _commit(
-        self,
-        change: Callable[[Transaction], Any],
-        *,
-        on_result: Callable[[Any], None] | None = None,
-        retry: Callable[[], None] | None = None,
-        is_pure: bool = False,
-    ) -> None:
-        """Queue a change, and retry it for as long as the store fails.
-
-        Args:
-            change: the function to run in the transaction.
-            on_result: called with the result of `change` after the commit.
-            retry: called for a retry, instead of queueing the same `change` again.
-            is_pure: whether `change` may get dry runs; see `FunctionOperation`.
-        """
-
-        def done(operation: Operation) -> None:
-            if isinstance(operation.error, StoreError):
-                asyncio.get_running_loop().call_later(
-                    _RETRY_S, retry or partial(self._commit, change, on_result=on_result)
-                )
-            elif on_result is not None:
-                on_result(operation.result)
-
-        with suppress(EngineClosedError):  # Once the engine has closed, the worker's slots end with it.
-            self._writer.put(FunctionOperation(change, done, is_pure=is_pure))
+        self._writer.execute_with_retries(check_batch, continue_after)
 
 
 def _declarations() -> set[DeclaredLimit]:
