@@ -104,22 +104,15 @@ class _SharedClient:
             self.direct = None if has_green_threads() else self._new_direct(client)
         return client
 
-    def _new_direct(self, client: Client) -> DirectStarter | None:
-        """Return the fast path for PostgreSQL (no `path`) or SQLite; None if its thread cannot be started."""
+    def _new_direct(self, client: Client) -> DirectStarter:
+        """Return the fast path for PostgreSQL (no `path`) or SQLite."""
         # Import here, so that a client over HTTP does not load the embedded engine.
         from osprotocol._blocking.direct import DirectStarter, SqliteDirectStarter
 
         path, opened_identity = self.path, self._file_identity
         if path is None:
             return DirectStarter(self.engine)
-        try:
-            return SqliteDirectStarter(
-                self.engine, NewHandleQueue(client), lambda: file_identity(path) == opened_identity
-            )
-        except RuntimeError:
-            # Python 3.12 cannot start the writer's thread in an `atexit` function. Starts then go through the loop,
-            # which does not need that thread.
-            return None
+        return SqliteDirectStarter(self.engine, NewHandleQueue(client), lambda: file_identity(path) == opened_identity)
 
     @property
     def path(self) -> str | None:

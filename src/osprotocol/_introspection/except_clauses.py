@@ -25,11 +25,8 @@ from typing import Any, NamedTuple, TypeAlias
 
 _PLAIN_TESTS = ("LOAD_", "BUILD_TUPLE")
 """The prefixes of the instructions that make up ``errors.Timeout`` and ``(KeyError, OSError)``."""
-_JOINS = ("BUILD_LIST", "LIST_EXTEND", "LIST_APPEND", "LIST_TO_TUPLE", "CALL_INTRINSIC_1", "BINARY_OP")
-"""The further instructions that make up ``(*ERRORS, OSError)`` and ``ERRORS + (OSError,)``.
-
-Since Python 3.12, ``CALL_INTRINSIC_1`` takes the place of ``LIST_TO_TUPLE``.
-"""
+_JOINS = ("BUILD_LIST", "LIST_EXTEND", "LIST_APPEND", "CALL_INTRINSIC_1", "BINARY_OP")
+"""The further instructions that make up ``(*ERRORS, OSError)`` and ``ERRORS + (OSError,)``."""
 
 Test: TypeAlias = tuple[dis.Instruction, ...]
 """The instructions that compute the classes of one clause."""
