@@ -1,10 +1,13 @@
-"""A worker that stops lets a run end if it needs no further step."""
+"""What a worker that stops waits for, and what it leaves to the next worker."""
 
 import asyncio
+import threading
 
 import pytest
 
-from osprotocol import Context, connect, task, workflow
+from osprotocol import Context, Limit, connect, task, workflow
+from osprotocol._engine.worker.membership import Membership
+from osprotocol._engine.worker.worker import Worker
 from tests.patience import PATIENCE_S
 
 
@@ -67,3 +70,50 @@ async def test_a_further_step_is_left_to_the_next_worker(tmp_path):
     assert steps.calls == ["orders"]
     async with connect(tmp_path / "runs.db", durability="off") as client:
         assert await (await client.get(run_id)).result == steps.calls == ["orders", "users"]
+
+
+@pytest.fixture
+def outlasting():
+    """A function that leaves the thread of a cancelled task behind, the event that ends it, and what has happened."""
+    began, may_end, happened = threading.Event(), threading.Event(), []
+
+    @task(timeout=PATIENCE_S, step_limit=Limit(1))
+    def outlasts_its_run() -> None:
+        began.set()
+        may_end.wait(PATIENCE_S)
+        happened.append("thread ended")
+
+    async def leave_thread():
+        execution = await outlasts_its_run.start()
+        await asyncio.to_thread(began.wait)
+        await execution.cancel()
+        assert await execution.wait() == "cancelled"
+
+    yield leave_thread, may_end, happened
+    may_end.set()
+
+
+async def test_a_worker_keeps_the_slot_of_a_thread_that_ends_in_the_grace_period(outlasting, tmp_path, monkeypatch):
+    leave_thread, may_end, happened = outlasting
+    wait_until_idle, leave = Worker.wait_until_idle, Membership.leave
+
+    async def end_thread_once_idle(self, timeout_s):
+        await wait_until_idle(self, timeout_s)
+        self.loop.call_soon(may_end.set)
+
+    async def note_leaving(self):
+        happened.append("slots freed")
+        await leave(self)
+
+    monkeypatch.setattr(Worker, "wait_until_idle", end_thread_once_idle)
+    monkeypatch.setattr(Membership, "leave", note_leaving)
+    async with connect(tmp_path / "runs.db", durability="off", grace=PATIENCE_S):
+        await leave_thread()
+    assert happened == ["thread ended", "slots freed"]
+
+
+async def test_it_does_not_wait_for_that_thread_beyond_the_grace_period(outlasting, tmp_path):
+    leave_thread, _, happened = outlasting
+    async with connect(tmp_path / "runs.db", durability="off", grace=0):
+        await leave_thread()
+    assert not happened
