@@ -92,7 +92,9 @@ class Import:
 
 
 def _first_of_retries(run: Run) -> str:
-    return _first_of_retries(run.source) if run.source and run.origin == "retry" else run.id
+    """Return the id of the run whose idempotency keys a run has. A second retry has its own, like a fork."""
+    has_keys_of_source = run.origin == "retry" and not run.repeats
+    return _first_of_retries(run.source) if run.source and has_keys_of_source else run.id
 
 
 def _first_of_forks(run: Run) -> str:

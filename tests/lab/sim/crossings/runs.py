@@ -95,6 +95,7 @@ class Run:
 
     Attributes:
         source: the run that it retries or forks; `origin` says which.
+        repeats: it is a fork or a second retry, so its steps have idempotency keys of their own.
         position: where its parent has started it, in the parent's current chapter.
         seen: when it last had an event of each type.
         done: the position of each step that it has completed in this chapter, by the step's label.
@@ -121,6 +122,7 @@ class Run:
     source: Run | None
     origin: str | None
     expires_us: int | None
+    repeats: bool = False
     started_in: Run | None = None
     position: str | None = None
     line: str | None = None
@@ -209,6 +211,7 @@ class Books:
         parent, source = self.runs.get(state.parent_id or ""), self.runs.get(origin.get("runId", ""))
         queue, labels = state.queue or default_queue, json.loads(state.labels)
         run = Run(state.id, state.workflow, queue, labels, parent, source, origin.get("kind"), state.expires_at)
+        run.repeats = bool(origin.get("repeats"))
         run.started_in = self.runs.get(state.started_in or "")
         run.position = state.position
         if source is not None:
