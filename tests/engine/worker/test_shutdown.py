@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from osprotocol import Context, Limit, connect, task, workflow
+from osprotocol import Context, Limit, connect, step, task, testing, workflow
 from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.worker import Worker
 from tests.patience import PATIENCE_S
@@ -72,48 +72,82 @@ async def test_a_further_step_is_left_to_the_next_worker(tmp_path):
         assert await (await client.get(run_id)).result == steps.calls == ["orders", "users"]
 
 
-@pytest.fixture
-def outlasting():
-    """A function that leaves the thread of a cancelled task behind, the event that ends it, and what has happened."""
-    began, may_end, happened = threading.Event(), threading.Event(), []
+class Thread:
+    """The state of a sync step that continues after its timeout."""
 
-    @task(timeout=PATIENCE_S, step_limit=Limit(1))
-    def outlasts_its_run() -> None:
-        began.set()
-        may_end.wait(PATIENCE_S)
-        happened.append("thread ended")
-
-    async def leave_thread():
-        execution = await outlasts_its_run.start()
-        await asyncio.to_thread(began.wait)
-        await execution.cancel()
-        assert await execution.wait() == "cancelled"
-
-    yield leave_thread, may_end, happened
-    may_end.set()
+    def __init__(self):
+        self.began, self.may_end, self.ended = threading.Event(), threading.Event(), threading.Event()
+        self.happened = []
 
 
-async def test_a_worker_keeps_the_slot_of_a_thread_that_ends_in_the_grace_period(outlasting, tmp_path, monkeypatch):
-    leave_thread, may_end, happened = outlasting
+thread = Thread()
+
+
+@pytest.fixture(autouse=True)
+def _new_thread():
+    thread.__init__()
+    yield
+    thread.may_end.set()
+    if thread.began.is_set():
+        thread.ended.wait(PATIENCE_S)
+
+
+@step(timeout=5)
+def upload() -> None:
+    thread.began.set()
+    thread.may_end.wait(PATIENCE_S)
+    thread.happened.append("thread ended")
+    thread.ended.set()
+
+
+@workflow
+async def plain_upload(ctx: Context) -> None:
+    await ctx.step(upload)
+
+
+@workflow
+async def limited_upload(ctx: Context) -> None:
+    await ctx.step(upload.with_options(limit=Limit(1)))
+
+
+@workflow
+async def upload_in_saga(ctx: Context) -> None:
+    async with ctx.saga() as saga:
+        saga.undo(export, "removal")
+        await ctx.step(upload)
+
+
+async def stop_after_timeout_of(target, grace_s):
+    async with testing.connect(autojump=False) as client:
+        client._engine.shutdown.grace_s = grace_s
+        await target.start()
+        await asyncio.to_thread(thread.began.wait)
+        await client.clock.advance(30)
+
+
+@pytest.mark.parametrize("target", [limited_upload, upload_in_saga], ids=lambda target: target.name)
+async def test_an_abandoned_thread_that_blocks_other_work_gets_the_grace_period(target, monkeypatch):
     wait_until_idle, leave = Worker.wait_until_idle, Membership.leave
 
     async def end_thread_once_idle(self, timeout_s):
         await wait_until_idle(self, timeout_s)
-        self.loop.call_soon(may_end.set)
+        self.loop.call_soon(thread.may_end.set)
 
     async def note_leaving(self):
-        happened.append("slots freed")
+        thread.happened.append("worker left")
         await leave(self)
 
     monkeypatch.setattr(Worker, "wait_until_idle", end_thread_once_idle)
     monkeypatch.setattr(Membership, "leave", note_leaving)
-    async with connect(tmp_path / "runs.db", durability="off", grace=PATIENCE_S):
-        await leave_thread()
-    assert happened == ["thread ended", "slots freed"]
+    await stop_after_timeout_of(target, PATIENCE_S)
+    assert thread.happened == ["thread ended", "worker left"]
 
 
-async def test_it_does_not_wait_for_that_thread_beyond_the_grace_period(outlasting, tmp_path):
-    leave_thread, _, happened = outlasting
-    async with connect(tmp_path / "runs.db", durability="off", grace=0):
-        await leave_thread()
-    assert not happened
+async def test_it_gets_no_more_than_the_grace_period():
+    await stop_after_timeout_of(limited_upload, 0)
+    assert not thread.happened
+
+
+async def test_any_other_abandoned_thread_does_not_delay_the_stop():
+    await stop_after_timeout_of(plain_upload, 2 * PATIENCE_S)
+    assert not thread.happened

@@ -90,7 +90,10 @@ class Shutdown:
         await self._clean_up()
 
     async def _wait_for_steps(self) -> None:
-        """Wait until no run or slot is held or the deadline has come, and then stop the steps that run in processes."""
+        """Wait until all runs are parked and no abandoned work blocks others, but only until the deadline.
+
+        Then stop the steps that run in processes.
+        """
         worker = self._worker
         self.begin()
         with contextlib.suppress(OSProtocolError):
@@ -101,8 +104,8 @@ class Shutdown:
             # Recorded before the wait, in case the process is killed during the grace period.
             self._record_stop()
         await worker.wait_until_idle(self.remaining_s)
-        # The thread of a cancelled or timed-out step can outlast its run, and the worker's end would free its slot.
-        await worker.step_limits.wait_until_released(self.remaining_s)
+        if worker.running.blocking_work:
+            await asyncio.wait(worker.running.blocking_work, timeout=self.remaining_s)
         await worker.processes.stop_steps_of(
             # The process pool knows an attempt by its barrier.
             [attempt.barrier for attempt in worker.attempts.values()],

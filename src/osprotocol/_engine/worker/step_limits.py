@@ -16,10 +16,8 @@ if the database loses them.
 
 from __future__ import annotations
 
-import asyncio
 from collections import defaultdict
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 
 from osprotocol._definition.known_steps import options_of_steps
@@ -52,7 +50,6 @@ class StepLimits:
         """How many slots this worker has requested. The count gives each slot its number."""
         self._trim_at = 0
         """The earliest instant for the next deletion by `_trim_starts`."""
-        self._slot_released = asyncio.Event()
 
     def ask(self, write_buffer: WriteBuffer, call: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
         """Request a slot for a try, which joins the limit's queue if it gets none.
@@ -100,15 +97,6 @@ class StepLimits:
         # only if the request for the slot has been committed.
         free_slot = partial(step_admission.release, slot=slot, pause_ms=pause_ms)
         self._writer.execute_with_retries(free_slot, is_pure=is_committed)
-        self._slot_released.set()
-
-    async def wait_until_released(self, timeout_s: float) -> None:
-        """Wait until this worker holds no slot. At the timeout, return without an error."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s):
-                while any(self.is_held_by_slot.values()):
-                    self._slot_released.clear()
-                    await self._slot_released.wait()
 
     def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
         """Pass the capacity that is reserved for a woken step on to the next, because the step cannot use it now."""

@@ -577,6 +577,7 @@ class RunningSteps:
     Attributes:
         steps: the running steps, as an ordered set with the oldest first.
         has_given_up: the worker has stopped waiting for some step while that step was executing.
+        blocking_work: the futures of abandoned work that blocks other work until it ends; see `note_blocking`.
         parts: stores the parts that the steps stream.
         _recorded_at_by_run: when the running steps of each run were last recorded.
     """
@@ -586,6 +587,7 @@ class RunningSteps:
         self._clock = clock
         self.steps: dict[RunningStep, None] = {}
         self.has_given_up = False
+        self.blocking_work: set[asyncio.Future[Any]] = set()
         self._timer: asyncio.TimerHandle | None = None
         self._recorded_at_by_run: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
         self._errors = ErrorLog()
@@ -611,6 +613,14 @@ class RunningSteps:
             self.parts.begin(StepParts(step.journal, *step.ref, step.attempt))
         if self._timer is None:
             self._timer = step.run.owner.loop.call_later(_CHECK_INTERVAL_S, self._on_timer)
+
+    def note_blocking(self, work: asyncio.Future[Any]) -> None:
+        """Note that abandoned work, such as the thread of a timed-out step, holds a limit's slot or delays a rollback.
+
+        The end of this worker would unblock those, so a shutdown gives the work its grace period.
+        """
+        self.blocking_work.add(work)
+        work.add_done_callback(self.blocking_work.discard)
 
     def schedule_parts(self, step: RunningStep) -> None:
         """Schedule a write of a step's parts, unless they come from the thread of a step that was abandoned."""

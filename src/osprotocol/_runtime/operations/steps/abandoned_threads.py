@@ -53,7 +53,8 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
     # By the key of each run, the position of the abandoned work in that run. `note_abandoned` fills it for `note_end`.
     position_by_notified_run: dict[int, str | None] = {}
 
-    def note_abandoned(transaction: Transaction) -> None:
+    def note_abandoned(transaction: Transaction) -> bool:
+        """Write the note in each run that is in a saga, and return whether there is any."""
         state = transaction.state(claim.key)
         position: str | None = step_position
         for run in (state, *ancestors(state, transaction.state_if_any)):
@@ -65,6 +66,7 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
                 transaction.apply(run.key, c.Note(THREAD_ABANDONED, value, None, position))
             # For the parent, the work is at the position at which it has started this child run.
             position = run.position
+        return bool(position_by_notified_run)
 
     def note_end(transaction: Transaction) -> None:
         for run_key, position in position_by_notified_run.items():
@@ -79,7 +81,7 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
 
 def _write_in_order(
     attempt: Attempt,
-    note_abandoned: Callable[[Transaction], None],
+    note_abandoned: Callable[[Transaction], bool],
     ended: asyncio.Future[Any],
     note_end: Callable[[Transaction], None],
 ) -> None:
@@ -89,12 +91,14 @@ def _write_in_order(
     """
     writer = attempt.worker.writer
 
-    def follow_thread(_: object) -> None:
-        ended.add_done_callback(lambda _: writer.execute_with_retries(note_end))
+    def follow_thread(is_in_saga: bool) -> None:
+        if is_in_saga:
+            ended.add_done_callback(lambda _: writer.execute_with_retries(note_end))
+            attempt.worker.running.note_blocking(ended)
 
     def on_buffered_write(operation: Operation) -> None:
         if operation.error is None:
-            follow_thread(None)
+            follow_thread(operation.result)
             return
         # Queue the note before the claim's release, so that the next owner finds it.
         writer.execute_with_retries(note_abandoned, follow_thread)

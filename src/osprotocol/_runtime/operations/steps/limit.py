@@ -249,6 +249,7 @@ class LimitedTries:
         assert slot is not None
         release = partial(self._attempt.worker.step_limits.release, slot)
         abandoned_thread.add_done_callback(lambda thread: release(_late_pause_ms(thread)))
+        self._attempt.worker.running.note_blocking(abandoned_thread)
 
 
 def _late_pause_ms(thread: asyncio.Future[Any]) -> int:
