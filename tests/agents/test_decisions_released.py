@@ -1,5 +1,6 @@
 """Waiting and failed runs of release 0.3.0 keep their keys and finish."""
 
+import asyncio
 import json
 import shutil
 import subprocess
@@ -21,6 +22,8 @@ from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_c
 pytestmark = pytest.mark.agents
 
 RELEASE = "f22270a5"
+TURNS_FOR_A_REPLAY = 1_000
+"""Enough turns of the event loop for a parallel call to take its records."""
 RUNS = [
     *product(["result filter"], SCENES["result filter"], ["first approval"]),
     *product(["tool retry"], SCENES["tool retry"], ["end", "failure"]),
@@ -96,4 +99,20 @@ async def test_a_run_of_the_release_ends_as_with_the_framework_alone(scene, adap
 @pytest.mark.parametrize("adapter", ["openai", "langchain"])
 async def test_people_decide_about_a_refund_that_a_guard_blocked_under_the_release(adapter, stop, provider, old_runs):
     _, _, shop, _ = await finish(provider, old_runs, "guard thaws", adapter, stop, is_frozen=False)
+    assert shop.done == ["mail 7"]
+
+
+@pytest.mark.parametrize("stop", ["first approval", "failure"])
+async def test_they_also_decide_if_a_parallel_call_is_replayed_before_it_begins(stop, provider, old_runs, monkeypatch):
+    from osprotocol.agents._langchain.agents import AgentTurn
+
+    call_tool = AgentTurn.call_tool
+
+    async def refund_begins_last(self, middleware, request, execute):
+        for _ in range(TURNS_FOR_A_REPLAY if request.tool_call["name"] == "refund" else 0):
+            await asyncio.sleep(0)
+        return await call_tool(self, middleware, request, execute)
+
+    monkeypatch.setattr(AgentTurn, "call_tool", refund_begins_last)
+    _, _, shop, _ = await finish(provider, old_runs, "guard thaws", "langchain", stop, is_frozen=False)
     assert shop.done == ["mail 7"]
