@@ -224,7 +224,7 @@ expenses: setup # Start the Django example, with a worker and sample users: make
 chat: $(STAMP)-chat # Start the chat example and its worker: make chat [PORT=8321] [MODEL_URL=URL MODEL=NAME]
 	@exec sh examples/chat/start.sh $(BIN)/python $(PORT)
 
-bench: setup # Measure beside peers and at two sizes (40 minutes), and write docs/performance.md
+bench: setup # Measure beside peers and at two sizes (half an hour), and write docs/performance.md
 	$(BIN)/python benchmarks/run.py --write $(BENCH_ARGS)
 
 bench-server: setup # Load one server: streams, starts, reads, votes in a browser; write docs/performance.md
