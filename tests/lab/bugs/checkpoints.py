@@ -86,7 +86,7 @@ BUGS = (
         "_runtime/operations/steps/timeouts.py",
         "            self._count_from(step.active_at)",
         "            pass",
-        Cases("simulation", 1, 749),
+        _IMPORTS,
         r"has hung beyond its idle timeout",
     ),
     Bug(
