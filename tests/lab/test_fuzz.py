@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import ctypes
 import dataclasses
 import mmap
-from contextlib import suppress
+import sys
+from contextlib import closing, suppress
 from pathlib import Path
 from random import Random
 
 import pytest
 
 from osprotocol._lifecycle.schema import problems_in, problems_of_schema
+from osprotocol._sqlite.filewatch import _InotifyWatcher
 from osprotocol.errors import InvalidValueError
 from tests.lab import fuzz
 from tests.lab.fuzzing import TARGETS
@@ -75,6 +78,16 @@ def test_what_is_allowed_is_not_told(tmp_path: Path) -> None:
     """By the beginning of the event."""
     with watched(("open",)):
         (tmp_path / "x").write_bytes(b"")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs inotify")
+def test_only_the_file_watcher_may_call_a_c_function(tmp_path: Path) -> None:
+    """The engine's timer uses it, whatever the input is."""
+    watcher, getpid = _InotifyWatcher(tmp_path), ctypes.CDLL(None).getpid
+    with closing(watcher), watched():
+        watcher.report_writes(True)
+    with pytest.raises(Violation, match=r"it caused ctypes\.call_function"), watched():
+        getpid()
 
 
 def test_memory_is_watched() -> None:

@@ -16,6 +16,7 @@ from types import FrameType
 from typing import Any
 
 from osprotocol._introspection.tracebacks import _never_started
+from osprotocol._sqlite.filewatch import _InotifyWatcher
 from tests.lab.harness import Violation
 
 HANG_S = 20
@@ -48,7 +49,7 @@ class _Watch:
             is_shown = (event in _READING and _is_of_traceback()) or _is_empty_frame(event, arguments)
             # Python makes a function of the annotations that it has compiled, to give them as strings.
             reads_annotations = event == "function.__new__" and arguments[0].co_name == "__annotate__"
-            if not (told.startswith(self.allowed) or is_shown or reads_annotations):
+            if not (told.startswith(self.allowed) or is_shown or reads_annotations or _is_of_file_watcher(event)):
                 self.seen.append(told[:300])
             self.is_awake = True
 
@@ -58,6 +59,11 @@ def _is_empty_frame(event: str, arguments: tuple[Any, ...]) -> bool:
     if event == "function.__new__":
         return arguments[0].co_code == _EMPTY_CODE
     return event == "code.__new__" and arguments[0] == _EMPTY_CODE
+
+
+def _is_of_file_watcher(event: str) -> bool:
+    """Whether the engine starts or stops watching its own log for writes, as it does from time to time."""
+    return event == "ctypes.call_function" and sys._getframe(2).f_code is _InotifyWatcher.report_writes.__code__
 
 
 def _is_of_traceback() -> bool:
