@@ -478,6 +478,15 @@ async def test_a_later_cancel_says_that_nothing_was_undone(client):
 
 
 @connected
+async def test_the_log_says_so_too_if_a_handled_error_has_replaced_the_cancel(client):
+    outage.add("close")
+    run = await start(client, order(with_fallback(with_cleanup(wait))))
+    await run.cancel()
+    assert (await run.wait(), done) == ("cancelled", ["charge", "deliver"])
+    assert any("nothing was undone" in warning for warning in await warnings_of(run))
+
+
+@connected
 async def test_an_inner_block_that_its_outer_one_has_undone_is_not_named(client):
     async def then(ctx):
         await order(nothing, (note, "inner"))(ctx)

@@ -222,7 +222,10 @@ class Chapter:
 
     def _note_handled(self, error: Exception) -> None:
         run = self._ledger.books.runs[self._ctx.id]
-        run.handled.update(label for label in run.cleanups if label in str(error))
+        failed_cleanups = {label for label in run.cleanups if label in str(error)}
+        run.handled |= failed_cleanups
+        # As in plain Python, the error of a `finally` block has taken the place of the cancel.
+        run.sagas.has_swallowed_cancel |= bool(failed_cleanups) and "cancel.delivered" in run.seen
 
     async def _delegate(self, work: Work) -> None:
         await self._ctx.run(self._workflows["sim.part"], work["inner"])

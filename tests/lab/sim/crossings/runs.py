@@ -70,6 +70,7 @@ class Sagas:
     bug_block: str | None = None
     is_abandoned: bool = False
     is_handed_back: bool = False
+    has_swallowed_cancel: bool = False
 
     @property
     def left(self) -> list[str]:

@@ -243,9 +243,10 @@ def wrong_event(ledger: Ledger, run: Run, event: Event) -> str | None:
 def wrong_end(ledger: Ledger, run: Run, event: Event) -> str | None:
     """A cancel that is stored first rolls a block back, and a rollback that a bug has begun fails its attempt.
 
-    A block may complete after a cancel if it has no undo, or if it is part of a cleanup, which none is here.
+    A block may complete after a cancel if it has no undo, if the code has swallowed the cancel, or if it is part of a
+    cleanup, which none is here.
     """
-    if event.type == "saga.completed" and run.is_cancelling:
+    if event.type == "saga.completed" and run.is_cancelling and not run.sagas.has_swallowed_cancel:
         block = _block_of(event.position)
         if any(_is_within(owner, block) for owner in run.sagas.owed.values()):
             return f"{run} completed the block {block} after its cancel was stored"
