@@ -9,6 +9,9 @@ import apsw
 import pytest
 
 from osprotocol import ApprovalConfig, Context, Execution, RunOptions, step, testing, workflow
+from osprotocol._client.engine_access import engine_of
+from osprotocol._engine.runs import retention
+from osprotocol._engine.runs.retry_fork import NewRun, retry_or_fork
 from osprotocol.errors import ChildFailedError, InvalidTransitionError, RunFailedError, RunNotFoundError
 from tests.crash.checks import problems_in
 
@@ -214,3 +217,23 @@ async def test_a_prune_checks_each_earlier_retry_once():
         assert await client.prune(older_than=0) == runs
     # Each family is read for its own sake, and as the predecessor of others.
     assert runs <= sum("FROM family" in sql for sql in asked) <= 2 * runs
+
+
+@pytest.mark.parametrize("removal", ["delete", "prune"])
+async def test_a_run_is_not_deleted_in_the_commit_that_retries_it(removal):
+    async with testing.connect() as client:
+        failed = await order.start()
+        await failed.wait()
+        engine = engine_of(client)
+        run = await engine.find(failed.id)
+
+        def retry_and_remove(transaction):
+            retry_or_fork(transaction, run.key, NewRun("1mbtqxgnndhabx045904", "retry", None, False, "ann", None))
+            transaction.keep_staged()
+            if removal == "delete":
+                retention.delete(transaction, [retention.DeleteRequest(run, None)])
+            else:
+                retention.prune(transaction, [run.key], transaction.now + 1, None)
+
+        await engine.writer.execute(retry_and_remove)
+        assert (await client.get(failed.id)).status == "failed"

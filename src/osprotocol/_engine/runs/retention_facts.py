@@ -128,7 +128,11 @@ class ReferenceReader:
         `NewestRetry`. A reference may come from inside the family, as from a member's ended parent; `is_dependent`
         sorts those out.
         """
+        new_copy_by_seed = _new_copies(transaction)
         for member in map(transaction.state, members):
+            # No query sees a run that is not stored yet, so assume that it needs the member.
+            if (new_copy := new_copy_by_seed.get(member.seed)) is not None:
+                yield Successor(new_copy.id, new_copy.is_final)
             neighbors = _read_parent(transaction, member), _read_successor(transaction, member)
             yield from filter(None, neighbors)
             if (copy_id := self._unfinished_copy(transaction, member.seed)) is not None:
@@ -200,6 +204,12 @@ def _read_members(transaction: Transaction, root: int) -> Family:
     rows = transaction.rows("family", root)
     unfinished = (run_id for _, run_id, ended_at in rows if ended_at is None)
     return Family(root, members={key for key, _, _ in rows}, unfinished_member=next(unfinished, None))
+
+
+def _new_copies(transaction: Transaction) -> dict[str, RunState]:
+    """Return the retries and forks that this transaction has started, by seed."""
+    new_runs = (dirty.state for dirty in transaction.dirty_runs if dirty.is_new)
+    return {run.seed: run for run in new_runs if run.origin is not None}
 
 
 def _read_parent(transaction: Transaction, member: RunState) -> Parent | None:
