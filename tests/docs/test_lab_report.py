@@ -80,7 +80,7 @@ def test_a_run_of_every_harness_replaces_the_earlier_runs(run: Any, tmp_path: Pa
 def test_a_result_is_shown_with_its_commit(run, tmp_path, monkeypatch):
     after_publishing(run, tmp_path)
     monkeypatch.setattr(guarantees, "REPORT", tmp_path / "published.json")
-    assert "| 4 fleets | 1 | abc1234 |" in guarantees.figures()
+    assert "| 4 fleets | 100% | 1 | abc1234 |" in guarantees.figures()
 
 
 def test_the_results_are_shown_with_their_versions_and_oldest_date(run, tmp_path, monkeypatch):
@@ -106,7 +106,7 @@ def test_the_row_of_a_smaller_run_says_so(run, tmp_path, monkeypatch):
     run["facts"]["scale"] = 0.2
     after_publishing(run, tmp_path)
     monkeypatch.setattr(guarantees, "REPORT", tmp_path / "published.json")
-    assert "| 4 fleets (20% of full size) | 1 |" in guarantees.figures()
+    assert "| 4 fleets | 20% | 1 |" in guarantees.figures()
 
 
 def test_a_smaller_run_that_is_cut_short_has_a_problem() -> None:

@@ -225,14 +225,14 @@ def figures() -> str:
         f"Version {version} on {cores} cores, with Python {python} and SQLite {sqlite}.",
         f"No result is older than {oldest_date}.",
         "",
-        "| Test | Cases | Failed | Commit |",
-        "|---|--:|--:|---|",
+        "| Test | Cases | Share of a full run | Failed | Commit |",
+        "|---|--:|--:|--:|---|",
     ]
     scale_by_name = {name: run["facts"]["scale"] for run in runs for name in run["harnesses"]}
     for name, (title, unit) in HARNESSES.items():
         result, scale = latest[name], scale_by_name[name]
-        cases = cases_of(name, result, unit) + (f" ({scale:.0%} of full size)" if scale < 1 else "")
-        lines.append(f"| {title} | {cases} | {len(result['failures'])} | {result['commit']} |")
+        cases = cases_of(name, result, unit)
+        lines.append(f"| {title} | {cases} | {scale:.0%} | {len(result['failures'])} | {result['commit']} |")
     results = [result for run in runs for result in run["harnesses"].values()]
     if problems := [f"- {result['commit']}, {problem}" for result in results for problem in result["problems"]]:
         lines += ["", "Open failures:", "", *problems]
