@@ -225,7 +225,7 @@ def figures() -> str:
         f"Version {version} on {cores} cores, with Python {python} and SQLite {sqlite}.",
         f"No result is older than {oldest_date}.",
         "",
-        "| Test | Cases | Share of a full run | Failed | Commit |",
+        "| Test | Cases | Of full size | Failed | Commit |",
         "|---|--:|--:|--:|---|",
     ]
     scale_by_name = {name: run["facts"]["scale"] for run in runs for name in run["harnesses"]}
