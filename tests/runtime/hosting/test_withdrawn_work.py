@@ -30,9 +30,12 @@ def load_in_child(ctx):
     return ctx.run(deploy(load, "withdrawn.child"))
 
 
-async def load_after_the_failure(ctx):
-    await ctx.sleep(1.5)
-    await load(ctx)
+def after_the_failure(work):
+    async def delayed(ctx):
+        await ctx.sleep(1.5)
+        await work(ctx)
+
+    return delayed
 
 
 async def upload(ctx):
@@ -79,7 +82,8 @@ async def retried(client, code, is_manual):
 SHAPES = {
     "step": with_cleanup(load),
     "child run": with_cleanup(load_in_child),
-    "step that began after the failure": with_cleanup(load_after_the_failure),
+    "step that began after the failure": with_cleanup(after_the_failure(load)),
+    "child run that began after the failure": with_cleanup(after_the_failure(load_in_child)),
     "failure in an inner host": with_cleanup(load, lambda ctx: ctx.host(upload(ctx))),
 }
 

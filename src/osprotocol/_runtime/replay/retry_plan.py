@@ -116,10 +116,14 @@ def _plan(
     withdrawn = _withdrawn_in_hosts(history, _without(seen_failures, pinned))
     reusable = [*_reusable_dependents(sagas, dependents, repeats, is_automatic=is_automatic), *withdrawn.steps_in_doubt]
     # These records no longer say what is true, so they are forgotten even if they could be offered.
-    outdated = [*_unread_messages(history, {*repeats, *dependents}), *_finished_late(history, reusable)]
+    outdated = [
+        *withdrawn.children,
+        *_unread_messages(history, {*repeats, *dependents}),
+        *_finished_late(history, reusable),
+    ]
 
     offered = _without(reusable, outdated)
-    forgotten = _without([*repeats, *dependents, *withdrawn.children, *outdated], offered)
+    forgotten = _without([*repeats, *dependents, *outdated], offered)
     # `expanded` adds the positions inside the rolled-back sagas, which the outline has left out.
     return RetryPlan(sagas.expanded(forgotten), offered, _cut_off_steps(history, forgotten))
 
