@@ -127,7 +127,7 @@ async def main():
             while True:
                 asyncio.get_running_loop()._csock.send(bytes(65536))
         signal.raise_signal(signal.SIGINT)
-        await interrupts.came.wait()
+        await interrupts.signal_received.wait()
 
 asyncio.run(main())
 """
