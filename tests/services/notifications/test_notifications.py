@@ -336,6 +336,18 @@ async def test_a_crash_before_the_commit_repeats_a_message_and_one_before_the_me
         assert await it.wait(HOUR) == []
 
 
+async def test_a_drain_ends_if_it_begins_just_as_a_delivery_has_ended() -> None:
+    async with office() as it:
+        await it.ask("ann")
+        await it.notifier.work()
+        [delivery] = it.notifier._task_by_address.values()
+        while not delivery.done():
+            await asyncio.sleep(0)  # resumes before the delivery's callbacks
+        assert it.notifier._task_by_address
+        await it.notifier.drain()
+        assert not it.notifier._task_by_address
+
+
 async def test_two_servers_send_one_message() -> None:
     """Also if both have seen that it is due before one of them begins."""
     async with office() as it:

@@ -151,7 +151,8 @@ class NotificationDispatcher(BackgroundService):
     async def drain(self) -> None:
         """Wait until every message in flight has arrived or failed."""
         while self._task_by_address:
-            await asyncio.gather(*self._task_by_address.values(), return_exceptions=True)
+            # Unlike `gather`, this yields even if all tasks are done, so that `_on_finished` can remove them.
+            await asyncio.wait(self._task_by_address.values())
 
     async def stop(self) -> None:
         """Stop, after a grace period for messages in flight. A cancelled message is resent when its claim expires."""
