@@ -157,9 +157,12 @@ async def the_list_of_workflows_has_the_median_of_its_14_days(made):
 async def beside_many_steps(client, code):
     """Start a run whose journal is read only if its family suggests an obstacle."""
 
+    async def nothing() -> None:
+        """This is async, because the clock does not wait for a thread before it counts as settled."""
+
     async def long_code(ctx):
         for _ in range(101):
-            await ctx.step(abs, 1)
+            await ctx.step(nothing)
         await code(ctx)
 
     return await start(client, long_code)
