@@ -41,6 +41,7 @@ def is_readable(descriptor: int, within_s: float) -> bool:
 
 def _take_terminal() -> None:
     fcntl.ioctl(0, termios.TIOCSCTTY, 0)
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under `nohup`, it is inherited as ignored
 
 
 class OnTerminal:
