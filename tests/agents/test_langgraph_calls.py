@@ -1,6 +1,7 @@
 """A call of a `ToolNode` that has finished does not run again with its node."""
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor, wait
 from itertools import count
 from typing import Annotated
 
@@ -110,6 +111,27 @@ async def test_each_approved_call_pays_once_with_its_own_key(shape, id):
 
     logs = await finish(flow_of(chain(Shop, ("tools", SHAPES[shape](ToolNode([pay])))), given(7, 7, 8, id=id)))
     assert (sorted(order for order, _ in paid), len({key for _, key in paid}), logs) == ([7, 7, 8], 3, [])
+
+
+class PromptExecutor(ThreadPoolExecutor):
+    """Its threads finish before the event loop looks, as on a busy machine. Awaiting them then does not yield."""
+
+    def submit(self, *args):
+        wait([future := super().submit(*args)])
+        return future
+
+
+async def test_a_call_pays_once_if_its_thread_ends_before_the_loop_awaits_it():
+    paid = []
+
+    def pay(order: int) -> None:
+        """Pay."""
+        interrupt("Sure?")
+        paid.append(order)
+
+    asyncio.get_running_loop().set_default_executor(PromptExecutor())
+    logs = await finish(flow_of(chain(Shop, ToolNode([pay])), given(7, 8)))
+    assert (paid, logs) == ([7, 8], [])
 
 
 @pytest.mark.parametrize("event", EVENTS)

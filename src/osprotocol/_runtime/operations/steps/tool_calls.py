@@ -43,6 +43,7 @@ class MarkerStorage:
         self._attempt = attempt
         self._position = position
         self._marker = marker
+        self._newest_data = b""
 
     def load(self) -> dict[str, Any]:
         """Return the stored fields; an empty dict if nothing was saved."""
@@ -61,7 +62,9 @@ class MarkerStorage:
         With `is_awaited`, the returned future is done once the write is durable, and fails with a `CancelledError` if
         the run has left this worker. Without it, the future must not be awaited, since it may never be done.
         """
-        return self._on_loop(partial(self._write, data, is_awaited))
+        # A save on the loop is written at once, and may overtake a thread's earlier one. So both write the newest data.
+        self._newest_data = data
+        return self._on_loop(partial(self._write, is_awaited))
 
     def after_replay(self, save: Callable[[], None]) -> None:
         """Call `save` once the replay has shown that the code fits the journal. A later call replaces a pending one."""
@@ -71,14 +74,15 @@ class MarkerStorage:
         """On the event loop, load the large value of `text`, and complete `done` with the text that carries it."""
         done.set_result(read_large_value_now(self._attempt, text))
 
-    def _write(self, data: bytes, is_awaited: bool, done: Future[None]) -> None:
+    def _write(self, is_awaited: bool, done: Future[None]) -> None:
         """On the event loop, record the marker's value. With `is_awaited`, complete `done` after the commit."""
         write_buffer = self._attempt.write_buffer
         # The format keeps the run from workers of releases up to 0.3.0, which know only `ToolVerdict`.
         if isinstance(self._marker, ToolCallRecord):
             write_buffer.require_format(SAFE_RECOVERY)
         # `storable` puts a large value outside the journal. Later effects wait for the commit of a `critical` marker.
-        self._attempt.journal.mark(self._position, self._marker, write_buffer.storable(data), critical=is_awaited)
+        value = write_buffer.storable(self._newest_data)
+        self._attempt.journal.mark(self._position, self._marker, value, critical=is_awaited)
         if is_awaited:
             # Writes commit in order, so the commit of this empty one shows that the marker is durable.
             write_buffer.transact(lambda _: None, partial(self._on_commit, done))
