@@ -1,5 +1,8 @@
 """Workflows around graphs, the places in a graph where code can interrupt, and answers that finish a run."""
 
+import asyncio
+from concurrent.futures import ThreadPoolExecutor, wait
+
 from langchain.agents import create_agent
 from langchain.agents.middleware import before_agent
 from langchain_core.messages import AIMessage
@@ -73,3 +76,14 @@ async def finish(flow):
         await execution.attend(yes)
         await execution.result
         return [one.message for one in await execution.read_logs()]
+
+
+def end_threads_before_they_are_awaited():
+    """That happens on a busy machine. Such an await does not yield, so it overtakes what the thread has queued."""
+
+    class Executor(ThreadPoolExecutor):
+        def submit(self, *args):
+            wait([future := super().submit(*args)])
+            return future
+
+    asyncio.get_running_loop().set_default_executor(Executor())

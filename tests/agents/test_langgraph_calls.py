@@ -1,7 +1,6 @@
 """A call of a `ToolNode` that has finished does not run again with its node."""
 
 import asyncio
-from concurrent.futures import ThreadPoolExecutor, wait
 from itertools import count
 from typing import Annotated
 
@@ -24,7 +23,7 @@ from osprotocol.agents.langgraph import run_graph
 from osprotocol.errors import RunFailedError
 from tests.agents.decisions import question_of
 from tests.agents.langchain_model import Scripted, calls
-from tests.agents.langgraph_flows import finish, flow_of, yes
+from tests.agents.langgraph_flows import end_threads_before_they_are_awaited, finish, flow_of, yes
 from tests.agents.suite.langgraph_programs import THREAD, Log, chain
 
 pytestmark = pytest.mark.agents
@@ -113,14 +112,6 @@ async def test_each_approved_call_pays_once_with_its_own_key(shape, id):
     assert (sorted(order for order, _ in paid), len({key for _, key in paid}), logs) == ([7, 7, 8], 3, [])
 
 
-class PromptExecutor(ThreadPoolExecutor):
-    """Its threads finish before the event loop looks, as on a busy machine. Awaiting them then does not yield."""
-
-    def submit(self, *args):
-        wait([future := super().submit(*args)])
-        return future
-
-
 async def test_a_call_pays_once_if_its_thread_ends_before_the_loop_awaits_it():
     paid = []
 
@@ -129,7 +120,7 @@ async def test_a_call_pays_once_if_its_thread_ends_before_the_loop_awaits_it():
         interrupt("Sure?")
         paid.append(order)
 
-    asyncio.get_running_loop().set_default_executor(PromptExecutor())
+    end_threads_before_they_are_awaited()
     logs = await finish(flow_of(chain(Shop, ToolNode([pay])), given(7, 8)))
     assert (paid, logs) == ([7, 8], [])
 

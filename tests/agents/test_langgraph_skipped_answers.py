@@ -7,6 +7,7 @@ from langgraph.types import Command, interrupt
 from osprotocol import Context, current_step, testing, workflow
 from osprotocol.agents.langgraph import run_graph
 from tests.agents.decisions import question_of
+from tests.agents.langgraph_flows import end_threads_before_they_are_awaited
 
 pytestmark = pytest.mark.agents
 
@@ -50,6 +51,15 @@ async def test_nothing_is_paid_until_an_operator_accepts(pays_in, answer, versio
         request = await question_of(execution)
         assert (request.kind, shop.paid) == ("attention", [])
         await request.respond("accept")
+        assert (await question_of(execution), len(shop.paid)) == (None, 1)
+
+
+async def test_an_operator_can_accept_even_if_the_thread_of_the_node_ends_before_the_loop_awaits_it():
+    shop = Shop("review")
+    async with testing.connect(always_park=True):
+        end_threads_before_they_are_awaited()
+        execution = await shop.answered(False, "1")
+        await (await question_of(execution)).respond("accept")
         assert (await question_of(execution), len(shop.paid)) == (None, 1)
 
 

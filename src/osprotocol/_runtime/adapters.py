@@ -591,6 +591,9 @@ async def call_as_step(
     async def run(call: object) -> Any:
         try:
             return await (body() if sharing_codec is None else sharing_codec.run_try(body))
+        except asyncio.CancelledError:
+            await _let_queued_stop_run()
+            raise
         except Exception as error:
             delay_us = None if attempt is None else delay_us_of(error, shown_now(attempt.worker.clock))
             # `operations/steps/retries.py` reads this attribute, and waits at least that long before the next try.
@@ -606,6 +609,16 @@ async def call_as_step(
         if sharing_codec is None:
             return await current_context().step(step_function, call)
         return await sharing_codec.run_call(lambda: current_context().step(step_function, call))
+
+
+async def _let_queued_stop_run() -> None:
+    """Yield to the loop if a step has raised `CancelledError` itself, as `stop_for_skipped_answer` does in a thread.
+
+    Awaiting a thread that has already ended does not yield, so the error can arrive before the stop that explains it.
+    """
+    task = asyncio.current_task()
+    if task is not None and not task.cancelling():
+        await asyncio.sleep(0)
 
 
 def stopped_turn_name(name: str) -> str:
