@@ -90,7 +90,7 @@ _OutputAndUsage = tuple[Any, dict[str, Any]]
 def install() -> None:
     """Patch the SDK's classes so that tool calls become steps within `run_agent`. Called once, on import."""
     # Fail on import if the SDK has changed the private details that this module relies on.
-    closure = _closure_of(handoff(Agent("probe"), on_handoff=lambda _: None).on_invoke_handoff)
+    closure = _handoff_variables(handoff(Agent("probe"), on_handoff=lambda _: None).on_invoke_handoff)
     require_internal(closure.keys() >= {"agent", "on_handoff"}, "openai-agents", "the variables of handoff()")
     require_internal(hasattr(ItemHelpers, "tool_call_output_item"), "openai-agents", "tool_call_output_item")
     # Each function is called as ``function(scope, owner, real_value)``, and returns what the SDK reads instead.
@@ -481,6 +481,13 @@ async def _exempt_from_schema(tool: FunctionTool, context: ToolContext[Any], out
     return output
 
 
+def _handoff_variables(invoke: Any) -> dict[str, Any]:
+    """Return by name the variables of the call of ``handoff()`` that has made an ``on_invoke_handoff``."""
+    closure = _closure_of(invoke)
+    # In newer releases of the SDK, a second function calls ``on_handoff``.
+    return _closure_of(closure.get("invoke_callback")) | closure
+
+
 def _closure_of(invoke: Any) -> dict[str, Any]:
     """Return by name the closure variables of a function, or of the functions among a partial's arguments."""
     functions = filter(inspect.isfunction, getattr(invoke, "args", (invoke,)))
@@ -495,7 +502,7 @@ class _HandoffProxy(Proxy):
     """
 
     async def __call__(self, context: RunContextWrapper[Any], text: str) -> Any:
-        closure = _closure_of(self._target)
+        closure = _handoff_variables(self._target)
         # Make no step if there is no callback, if the agent is unknown, or if the journal is from 0.1, which made none.
         if closure.get("on_handoff") is None or not isinstance(closure.get("agent"), Agent) or is_old_journal():
             return await self._target(context, text)
