@@ -341,7 +341,7 @@ async def test_a_drain_ends_if_it_begins_just_as_a_delivery_has_ended() -> None:
         await it.ask("ann")
         await it.notifier.work()
         [delivery] = it.notifier._task_by_address.values()
-        while not delivery.done():
+        while not delivery.done():  # noqa: ASYNC110 - an event would wake this too late
             await asyncio.sleep(0)  # resumes before the delivery's callbacks
         assert it.notifier._task_by_address
         await it.notifier.drain()
