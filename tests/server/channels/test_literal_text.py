@@ -119,6 +119,8 @@ def test_markdown_is_escaped_once_in_title_and_body(url: str, posted: list[Any])
 
 
 @given(st.lists(st.sampled_from([*"*_~`[]()<>#+-=!\\&|@:.1a", "\n", "a ", "&amp;", "1. a"]), max_size=12).map("".join))
+@example("1)")
+@example("1.")
 def test_escaped_text_is_shown_as_it_was_written(text: str) -> None:
     for less_than in (r"\<", "&lt;"):
         assert "".join(shown(escape_markdown(break_markup(text), less_than=less_than)).split()) == "".join(text.split())

@@ -27,7 +27,7 @@ _MARKUP_TRIGGER: Final = re.compile(
 _MARKDOWN: Final = re.compile(
     r"""
       (?P<url>\bhttps?://[\w./?=&%\#:+-]+)
-    | (?P<before>^[ \t]*(?:\d{1,9}(?=[.)]\s))?)(?P<block>[\#+=.)-])
+    | (?P<before>^[ \t]*(?:\d{1,9}(?=[.)](?!\S)))?)(?P<block>[\#+=.)-])
     | [\\*_~|`\[\]<>] | &(?=\#?\w+;)
     """,
     re.VERBOSE | re.MULTILINE,
