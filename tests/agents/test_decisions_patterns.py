@@ -18,8 +18,9 @@ from tests.agents import patterns_program as program
 from tests.agents.decisions import Model, ledger, question_of
 from tests.agents.decisions import model as model
 from tests.agents.decisions import provider as provider
+from tests.agents.older_sdk import environment_with_older_sdk
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
+from tests.releases.catalog import ROOT, is_in_history
 
 pytestmark = pytest.mark.agents
 
@@ -37,7 +38,7 @@ def old_runs(request, provider, tmp_path_factory):
     for name in RUNS:
         (root / name).mkdir()
     command = [sys.executable, "-m", program.__name__, *root.iterdir()]
-    environment = environment_of(shared_checkout(request.param))
+    environment = environment_with_older_sdk(request.param, tmp_path_factory.mktemp("sdk"))
     subprocess.run(command, cwd=ROOT, env=environment, check=True, timeout=PATIENCE_S)
     return root
 

@@ -15,9 +15,10 @@ from tests.agents.calls_program import Shop
 from tests.agents.conversations import SCENES, Model, shown
 from tests.agents.decisions import provider as provider
 from tests.agents.decisions import question_of
+from tests.agents.older_sdk import environment_with_older_sdk
 from tests.conformance.scenarios.stream import read
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
+from tests.releases.catalog import ROOT, is_in_history
 
 pytestmark = pytest.mark.agents
 
@@ -51,7 +52,7 @@ def old_runs(provider, tmp_path_factory):
     folders = [root / ",".join(one) for one in RUNS]
     for folder in folders:
         folder.mkdir()
-    environment = environment_of(shared_checkout(RELEASE))
+    environment = environment_with_older_sdk(RELEASE, tmp_path_factory.mktemp("sdk"))
     command = [sys.executable, "-m", program.__name__, *folders]
     subprocess.run(command, cwd=ROOT, env=environment, check=True, timeout=PATIENCE_S)
     return root
