@@ -50,6 +50,7 @@ REFERENCES = (
     "tests/gate",
     "tests/lab/test_guarantees.py",
     "tests/lab/test_mutants.py",
+    f"{_LAB}::test_the_later_cases_that_mutants_name_hold",
     "tests/lab/test_simulated_features.py",
 )
 """Cheap checks that a rename or a new option breaks. They should fail for its author, not in a later issue."""

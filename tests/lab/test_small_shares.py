@@ -7,7 +7,7 @@ import pytest
 from osprotocol.workflow import known_workflows
 from tests.gate.rotation import SLICES, current_slice
 from tests.lab.__main__ import NAMES, load
-from tests.lab.bugs import pinned_beyond_the_share
+from tests.lab.bugs import BUGS, Cases, pinned_beyond_the_share
 from tests.lab.harness import check_cases, check_small
 from tests.lab.soak import SECONDS
 from tests.releases.catalog import require_recordings
@@ -42,10 +42,15 @@ def cases_of_slice(harness, number):
 def test_a_small_share_of_a_harness_holds(name):
     if name == "golden":
         require_recordings()
-    harness = load(name)
-    check_small(harness)
-    for numbers in pinned_beyond_the_share(harness):
-        check_cases(harness, numbers)
+    check_small(load(name))
+
+
+def test_the_later_cases_that_mutants_name_hold():
+    """With its small share, those of the simulation would exceed the time limit of a test on a busy machine."""
+    names = {bug.caught_by.harness for bug in BUGS if isinstance(bug.caught_by, Cases)}
+    for harness in map(load, sorted(names)):
+        for numbers in pinned_beyond_the_share(harness):
+            check_cases(harness, numbers)
 
 
 @pytest.mark.parametrize(
