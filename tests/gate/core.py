@@ -50,7 +50,6 @@ REFERENCES = (
     "tests/gate",
     "tests/lab/test_guarantees.py",
     "tests/lab/test_mutants.py",
-    f"{_LAB}::test_the_later_cases_that_mutants_name_hold",
     "tests/lab/test_simulated_features.py",
 )
 """Cheap checks that a rename or a new option breaks. They should fail for its author, not in a later issue."""
@@ -65,6 +64,6 @@ def catcher_of(named: Cases | Node) -> str:
     return f"{_LAB}::test_a_small_share_of_a_harness_holds[{named.harness}]"
 
 
-CATCHERS = tuple(catcher_of(bug.caught_by) for bug in BUGS)
+CATCHERS = (*(catcher_of(bug.caught_by) for bug in BUGS), f"{_LAB}::test_the_later_cases_that_mutants_name_hold")
 
 CORE = frozenset((*CONTRACT, *SMOKE_TEST_BY_AREA.values(), *PROMISES, *REFERENCES, NEW_SEEDS, *CATCHERS))
