@@ -191,7 +191,7 @@ class VirtualClock:
                 await asyncio.sleep(_POLL_S)
                 idle_polls = idle_polls + 1 if self._is_idle and self._moves == previous_moves else 0
                 needed_polls = _QUIET_POLLS if self._engine_count < 2 else _QUIET_POLLS_WITH_SEVERAL_ENGINES
-                if idle_polls >= needed_polls:
+                if idle_polls >= needed_polls and await self._stays_idle():
                     return
 
     @contextmanager
@@ -216,6 +216,17 @@ class VirtualClock:
     @property
     def _moves(self) -> int:
         return sum(watched.moves for watched in self._watched)
+
+    async def _stays_idle(self) -> bool:
+        """Return whether the engines are idle in `_QUIET_ROUNDS` rounds in a row.
+
+        A run with parallel branches is idle for one round between two of them, and every poll may fall on such a round.
+        """
+        for _ in range(_QUIET_ROUNDS):
+            await asyncio.sleep(0)
+            if not self._is_idle:
+                return False
+        return True
 
     def _drop_cancelled(self) -> None:
         while self._timers and self._timers[0].timer.is_cancelled:
