@@ -5,6 +5,7 @@ import re
 import pytest
 
 from osprotocol import Context, Retry, current_step, step, workflow
+from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.durations import EndedRun, weighted_median_ms
 from osprotocol._sqlite.reader import SqliteReader
 from osprotocol._store.preview import ReadBudget
@@ -153,6 +154,7 @@ async def test_the_offer_takes_no_more_queries_for_more_children(ending, queries
         return len(queries)
 
     async with world() as made:
+        engine_of(made.client)._membership.stop_checks()  # they run in real time, and would count as the page's queries
         browser = await made.browser("operator")
         assert await queries_with(120) == await queries_with(60)
 
