@@ -38,7 +38,7 @@ def old_runs(request, provider, tmp_path_factory):
     for name in RUNS:
         (root / name).mkdir()
     command = [sys.executable, "-m", program.__name__, *root.iterdir()]
-    environment = environment_with_older_sdk(request.param, tmp_path_factory.mktemp("sdk"))
+    environment = environment_with_older_sdk(request.param)
     subprocess.run(command, cwd=ROOT, env=environment, check=True, timeout=PATIENCE_S)
     return root
 

@@ -52,7 +52,7 @@ def old_runs(provider, tmp_path_factory):
     folders = [root / ",".join(one) for one in RUNS]
     for folder in folders:
         folder.mkdir()
-    environment = environment_with_older_sdk(RELEASE, tmp_path_factory.mktemp("sdk"))
+    environment = environment_with_older_sdk(RELEASE)
     command = [sys.executable, "-m", program.__name__, *folders]
     subprocess.run(command, cwd=ROOT, env=environment, check=True, timeout=PATIENCE_S)
     return root
