@@ -152,6 +152,9 @@ class VirtualClock:
     async def advance(self, duration: float | timedelta) -> None:
         """Move the time forward, and wait for everything that becomes due on the way.
 
+        With `testing.connect`, this does not wait for running steps, so their timeouts can expire. If a step must end
+        first, wait for its effect or its run.
+
         Args:
             duration: seconds, or a timedelta.
         """
