@@ -41,7 +41,7 @@ def with_dry_runs(patch):
         # The simulation collects no garbage, so a dry run's cycles would keep handles listening. Collect only those.
         gc.freeze()
         try:
-            list(map(DryRun(states, cached, real.now).outcome_of, works))
+            list(map(DryRun(states, cached, real.now, real._dirty_by_key).outcome_of, works))
             gc.collect()
         finally:
             gc.unfreeze()

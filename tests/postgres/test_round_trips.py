@@ -13,6 +13,7 @@ from osprotocol._postgres.changes import heartbeat, listener
 from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.thread import DatabaseThread
+from osprotocol._store.writer import Writer
 from osprotocol.workflow import known_workflows
 from tests.lab.sim.crossings.features import FEATURES
 from tests.postgres.bursts import COVERED, SCENARIOS, Burst
@@ -107,6 +108,20 @@ async def test_ninety_more_at_once_add_no_trip_for_each(name, trips_of):
         assert many[query] - few[query] >= 90, f"{query} is shared by now, so remove it from the list"
         many[query] -= 90
     assert many.total() - few.total() < 45, str((many - few).most_common(6))
+
+
+async def test_runs_that_fail_in_the_commit_of_their_last_step_share_their_reads(trips_of, monkeypatch):
+    flush = Writer._flush
+
+    def flush_late(writer, iterations=10):
+        """Let the batch grow, as it does while an earlier commit is in flight."""
+        if iterations:
+            asyncio.get_running_loop().call_soon(flush_late, writer, iterations - 1)
+        else:
+            flush(writer)
+
+    monkeypatch.setattr(Writer, "_flush", flush_late)
+    assert 0 < (await trips_of(SCENARIOS["failed_cleanup"], 100))["log_with_message"] < 10
 
 
 async def test_one_call_takes_both_processes_at_most_eight_trips(database, trips):

@@ -11,12 +11,13 @@ Nothing that a dry run does is stored, so if it takes another path than the real
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, Literal, NoReturn, TypeVar
 
 from osprotocol._lifecycle.state import Event
 from osprotocol._postgres.commits.read_cache import WriteLog, only_reads
+from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.reader import Need, Unfetched
 from osprotocol._store.transaction import RunStateCache, Transaction
 
@@ -44,6 +45,7 @@ class DryRun(Transaction):
         states: the states of the runs that the real transaction has in memory.
         cached_rows: returns the rows of a read, or None if that would take a round trip.
         now: the instant of the commit.
+        unwritten: the runs that the real transaction has changed, by key. The server lacks their new events.
 
     Attributes:
         needs: the reads that the operations have made or announced.
@@ -53,10 +55,15 @@ class DryRun(Transaction):
     is_dry_run = True
 
     def __init__(
-        self, states: RunStateCache, cached_rows: Callable[[Need], list[tuple[Any, ...]] | None], now: int
+        self,
+        states: RunStateCache,
+        cached_rows: Callable[[Need], list[tuple[Any, ...]] | None],
+        now: int,
+        unwritten: Mapping[int, DirtyRun],
     ) -> None:
         super().__init__(states, now)
         self._cached_rows = cached_rows
+        self._unwritten = unwritten
         self._writes = WriteLog()
         self._last_key = _PLACEHOLDER_KEY_BASE
         self.needs: list[Need] = []
@@ -111,9 +118,11 @@ class DryRun(Transaction):
         ]
 
     def _stored_journal(self, key: int, first: int) -> list[Event]:
+        """Return the events that precede those of this dry run: the stored ones, then the real transaction's."""
         if self.state(key).chapter_length > _MAX_JOURNAL_EVENTS:
             raise Unfetched()
-        return super()._stored_journal(key, first)
+        unwritten_events = self._unwritten[key].events if key in self._unwritten else []
+        return super()._stored_journal(key, first) + [event for event in unwritten_events if event.number >= first]
 
     def execute_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
         """Record a write, so that a later read that it affects counts as blocked."""

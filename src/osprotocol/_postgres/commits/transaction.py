@@ -260,7 +260,7 @@ class PostgresTransaction(Transaction):
             if len(functions) < 2:
                 break
             # The dry run gets the states of runs from `self.get`, and rows only from the cache.
-            dry_run = DryRun(self, self._reads.get, self.now)
+            dry_run = DryRun(self, self._reads.get, self.now, self._dirty_by_key)
             dry_run.replies_since = self.replies_since
             outcomes_by_sequence = defaultdict[object, set[DryRunOutcome]](set)
             for sequence, function in functions:
