@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 from osprotocol import (
     Cancel,
@@ -24,6 +25,7 @@ from osprotocol import (
     task,
     workflow,
 )
+from osprotocol._engine import pruning
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.restore import mark_as_backup
@@ -438,7 +440,10 @@ async def schedules(burst):
     await burst.pass_time(60)
     await burst.each(lambda one: one.delete(), made)
     await burst.pass_time()
-    assert await client.prune(older_than=timedelta(seconds=1)) >= 2 * burst.size
+    run_count = 3 * burst.size
+    # One batch at every size, so that only trips for single runs show. What a further batch costs has its own test.
+    with patch.object(pruning, "_BATCH_SIZE", run_count):
+        assert await client.prune(older_than=timedelta(seconds=1)) == run_count
 
 
 @scenario(

@@ -2,13 +2,15 @@
 
 import asyncio
 from collections import Counter
+from datetime import timedelta
 from functools import partial
 from unittest.mock import patch
 
 import pytest
 
-from osprotocol import Context, connect, workflow
+from osprotocol import Context, connect, task, workflow
 from osprotocol._definition.hooks import start_hooks, step_hooks
+from osprotocol._engine import pruning
 from osprotocol._postgres.changes import heartbeat, listener
 from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol._postgres.queries import Queries
@@ -16,7 +18,7 @@ from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.writer import Writer
 from osprotocol.workflow import known_workflows
 from tests.lab.sim.crossings.features import FEATURES
-from tests.postgres.bursts import COVERED, SCENARIOS, Burst
+from tests.postgres.bursts import COVERED, SCENARIOS, Burst, define, echo
 from tests.postgres.harness import empty_databases
 
 pytestmark = pytest.mark.postgres
@@ -108,6 +110,21 @@ async def test_ninety_more_at_once_add_no_trip_for_each(name, trips_of):
         assert many[query] - few[query] >= 90, f"{query} is shared by now, so remove it from the list"
         many[query] -= 90
     assert many.total() - few.total() < 45, str((many - few).most_common(6))
+
+
+async def test_a_further_batch_of_a_prune_costs_at_most_nineteen_trips(trips_of, trips):
+    async def prune_scheduled_runs(burst):
+        flow = define(echo, task)
+        client = await burst.open()
+        await burst.each(lambda number: client.schedule(f"s{number}", timedelta(minutes=1), flow.create_run()))
+        await burst.pass_time(60)
+        await burst.worker.close()  # its own queries vary in number
+        await burst.pass_time()
+        trips.clear()
+        assert await client.prune(older_than=timedelta(seconds=1)) == burst.size
+
+    one, three = [await trips_of(prune_scheduled_runs, batches * pruning._BATCH_SIZE) for batches in (1, 3)]
+    assert three.total() - one.total() <= 2 * 19, three - one
 
 
 async def test_runs_that_fail_in_the_commit_of_their_last_step_share_their_reads(trips_of, monkeypatch):
