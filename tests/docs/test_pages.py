@@ -1,6 +1,9 @@
 """The size and the structure of the manual."""
 
 import re
+import shutil
+import subprocess
+import sys
 
 import pytest
 import yaml
@@ -72,6 +75,16 @@ def test_the_first_example_of_the_readme_shows_in_a_terminal_what_the_readme_say
         terminal.type("y\n")
         terminal.expect(result)
         assert terminal.end() == 0
+
+
+def test_the_examples_of_the_readme_do_not_fail_the_style_check_of_the_clone_that_they_are_saved_in(tmp_path):
+    (tmp_path / ".git").mkdir()
+    for name in (".gitignore", "pyproject.toml"):
+        shutil.copy(ROOT / name, tmp_path)
+    for name, example in (("publish.py", "readme-workflow"), ("tasks.py", "readme-task")):
+        (tmp_path / name).write_text(EXAMPLES[example].code, encoding="utf-8")
+    checked = subprocess.run([sys.executable, "-m", "ruff", "check", "."], cwd=tmp_path, capture_output=True, text=True)
+    assert checked.returncode == 0, checked.stdout
 
 
 @pytest.mark.parametrize("page", ["cli", "deploy", "engines", "errors", "http-api", "upgrading", "upgrading-from-0.1"])
