@@ -417,9 +417,11 @@ async def streams(burst):
 @scenario(*(f"client.{verb}_{kind}" for verb in ("pause", "resume") for kind in ("queue", "workflow")))
 async def paused_queue(burst):
     flow = define(errand, limit=Limit(1, key=lambda work, fails=False: work))
-    client = await burst.open()
+    # Pause before the worker starts. A pause polls in real time until each worker has confirmed it.
+    client = burst.clients[0]
     await client.pause_queue("default")
     await client.pause_workflow(flow)
+    await burst.open()
     runs = await burst.start(flow)
     await client.resume_queue("default")
     await client.resume_workflow(flow)

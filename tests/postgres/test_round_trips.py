@@ -108,7 +108,8 @@ def test_every_feature_of_the_simulation_is_counted():
 async def test_ninety_more_at_once_add_no_trip_for_each(name, trips_of):
     few, many = [await trips_of(SCENARIOS[name], size) for size in (10, 100)]
     for query in _ONCE_FOR_EACH_RUN.get(name, ()):
-        assert many[query] - few[query] >= 90, f"{query} is shared by now, so remove it from the list"
+        # Not the difference, because the worker sends some of these queries too, and how many varies.
+        assert many[query] >= 100, f"{query} is shared by now, so remove it from the list"
         many[query] -= 90
     assert many.total() - few.total() < 45, str((many - few).most_common(6))
 
