@@ -1,6 +1,7 @@
 """A batch costs a fixed number of round trips, whatever features its runs use."""
 
 import asyncio
+import threading
 from collections import Counter
 from datetime import timedelta
 from functools import partial
@@ -25,6 +26,7 @@ from tests.postgres.harness import empty_databases
 pytestmark = pytest.mark.postgres
 _OF_THE_CLOCK = ("ring", "horizon", "wait_for_standby")
 """The test's clock rings until all is calm. The watermark and the look for a standby follow real time."""
+_OF_THE_LISTENER = "listener: "
 _ONCE_FOR_EACH_RUN = {
     "fix_during_rollback": ("living_workers",),
     "rollback_behind_slow_child": ("children", "load_run"),
@@ -34,7 +36,7 @@ _ONCE_FOR_EACH_RUN = {
 
 @pytest.fixture
 def trips(monkeypatch):
-    """The round trips of all connections, by the last query in each."""
+    """The round trips of all connections, by the last query in each. Those of a listener have a prefix."""
     counted, names, exchange, text_of = Counter(), {}, Pipeline.exchange, Queries.__getitem__
 
     def named(self, query):
@@ -44,7 +46,8 @@ def trips(monkeypatch):
     def counting(self, statements):
         sent = [names.get(sql, sql[:20]) for (sql, _), _, _ in statements]
         if {*sent} - {*_OF_THE_CLOCK, "replan_if_grown"}:
-            counted["COMMIT" if "COMMIT" in sent else sent[-1]] += 1
+            prefix = _OF_THE_LISTENER if threading.current_thread().name == "osprotocol-neighbours" else ""
+            counted[prefix + ("COMMIT" if "COMMIT" in sent else sent[-1])] += 1
         return exchange(self, statements)
 
     monkeypatch.setattr(Queries, "__getitem__", named)
@@ -118,7 +121,9 @@ async def test_a_batch_of_a_prune_costs_at_most_nineteen_trips(trips_of, trips, 
     find_batch, trips_at_search = pruning.prunable_keys, []
 
     def count_and_find_batch(reader, **arguments):
-        trips_at_search.append(trips.total())
+        # The prune does not wait for the listener, which may still be answering the worker that has left.
+        own_trips = (count for query, count in trips.copy().items() if not query.startswith(_OF_THE_LISTENER))
+        trips_at_search.append(sum(own_trips))
         return find_batch(reader, **arguments)
 
     async def prune_scheduled_runs(burst):
@@ -134,8 +139,7 @@ async def test_a_batch_of_a_prune_costs_at_most_nineteen_trips(trips_of, trips, 
     await trips_of(prune_scheduled_runs, 4 * pruning._BATCH_SIZE)
     costs = [after - before for before, after in pairwise(trips_at_search)]
     assert len(costs) == 4
-    # The batches are alike. One costs more if it opens a connection, or meets the heartbeat after the worker has left.
-    assert min(costs) <= 19, costs
+    assert max(costs) <= 19, costs
 
 
 async def test_runs_that_fail_in_the_commit_of_their_last_step_share_their_reads(trips_of, monkeypatch):
