@@ -4,8 +4,6 @@ It prints how large the journal is, what durability costs, and how long a replay
 show which part of that is osprotocol's own. Times are processor time: other programs hardly change them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from pathlib import Path

@@ -3,8 +3,6 @@
 Databases are below .bench/, on a real disk. What is compared is measured in turn, in one process. Prints Markdown.
 """
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import sys

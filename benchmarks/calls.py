@@ -1,7 +1,5 @@
 """Calls beside one-step runs, and calls to runs that keep ending: `make bench-calls`. Prints Markdown."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import subprocess

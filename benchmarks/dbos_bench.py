@@ -4,8 +4,6 @@ Variants: `shipped` is its defaults; `wal` has the write-ahead log turned on by 
 every 10 ms and has a small connection pool: fastest while few workflows wait, slowest when thousands do.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import sqlite3

@@ -4,8 +4,6 @@ A turn is one response and one tool result of 1 kB. Each measurement has a proce
 turns. Time is processor time; memory is how far the process's peak grows after a warm-up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import sys

@@ -4,8 +4,6 @@ Prints how long starting, claiming, the list and the inbox take with and without
 they ask for. Needs some 3 GB of disk.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import statistics

@@ -1,7 +1,5 @@
 """LangGraph: a StateGraph over AsyncSqliteSaver, sync durability, write-ahead log, a sync at every commit."""
 
-from __future__ import annotations
-
 import sqlite3
 import uuid
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """osprotocol on its embedded engine, at its default durability, which is full."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import AsyncExitStack

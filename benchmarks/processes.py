@@ -3,8 +3,6 @@
 The database is below .bench/, on a real disk. What is compared is measured in turn, in one worker. Prints Markdown.
 """
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import sys

@@ -1,7 +1,5 @@
 """Compare osprotocol with alternatives, measure how it scales, and print the tables of docs/performance.md."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

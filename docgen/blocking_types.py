@@ -1,7 +1,5 @@
 """The types of the blocking client, made from the signatures of the async classes: ``_blocking/mirrors.pyi``."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re
@@ -57,7 +55,7 @@ def stub() -> str:
     for head, source, written in _MIRRORS:
         module = ast.parse(inspect.getsource(sys.modules[source.__module__]))
         found = [one for top in module.body for one in (top.body if isinstance(top, ast.If) else [top])]
-        imports += [ast.unparse(one) for one in found if isinstance(one, ast.ImportFrom) and one.module != "__future__"]
+        imports += [ast.unparse(one) for one in found if isinstance(one, ast.ImportFrom)]
         [definition] = [one for one in found if isinstance(one, ast.ClassDef) and one.name == source.__name__]
         names = members_of(source).keys() - (vars(written).keys() - set(_EXTENDED))
         body = "\n".join(_members(definition, names)).replace("\n", "\n    ")

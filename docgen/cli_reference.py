@@ -1,7 +1,5 @@
 """The command reference of `docs/cli.md`, made from the commands themselves."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from typer.main import get_command

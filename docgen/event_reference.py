@@ -1,7 +1,5 @@
 """The tables of `docs/events.md`, made from one example of every event."""
 
-from __future__ import annotations
-
 import json
 
 from tests.protocol.event_samples import SAMPLES

@@ -4,8 +4,6 @@ Everything between ``<!-- generated: NAME -->`` and ``<!-- end -->`` is replaced
 current.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The pages in `docs/http/`, made from the description of the API itself."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The table of `docs/limits.md`, made from `_foundation/limits.py` and its docstrings."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from itertools import pairwise

@@ -3,8 +3,6 @@
 python -m docgen.pictures [FOLDER]        make pictures
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,12 +1,11 @@
 """The tables of `docs/python.md`, made from the signatures and docstrings of the public names."""
 
-from __future__ import annotations
-
 import inspect
 import re
+from annotationlib import Format
 from collections.abc import Callable, Iterator
 from enum import Enum
-from functools import cached_property
+from functools import cached_property, partial
 from types import ModuleType
 from typing import Any, get_overloads
 
@@ -20,6 +19,8 @@ from osprotocol._schedule import Schedule
 from osprotocol.protocol._options import Options
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.snapshot import Retrying
+
+_signature = partial(inspect.signature, annotation_format=Format.STRING)
 
 SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     (
@@ -141,7 +142,7 @@ def _class(found: type) -> list[str]:
         for name in one[1].split(",")
     }
     if issubclass(found, Options):
-        parameters = inspect.signature(found).parameters
+        parameters = _signature(found).parameters
         return lines + _table([(_argument(parameters[name]), meaning) for name, meaning in told.items()])
     if issubclass(found, Enum):
         lines += [f"One of {', '.join(f'`{one.value}`' for one in found)}.", ""]
@@ -191,12 +192,12 @@ def _call(function: Callable[..., Any]) -> str:
         if one.kind is one.KEYWORD_ONLY and not any(word.startswith("*") for word in words):
             words.append("*")
         words.append(_argument(one))
-    returned = _TYPE_VARIABLES.sub("", str(inspect.signature(function).return_annotation))
+    returned = _TYPE_VARIABLES.sub("", str(_signature(function).return_annotation))
     return f"({', '.join(words)}){'' if returned in _UNTOLD else f' -> {returned}'}".replace("|", "\\|")
 
 
 def _parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
-    return [one for one in inspect.signature(function).parameters.values() if one.name != "self"]
+    return [one for one in _signature(function).parameters.values() if one.name != "self"]
 
 
 def _argument(one: inspect.Parameter) -> str:

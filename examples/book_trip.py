@@ -5,8 +5,6 @@
 The first run finds no car, so it cancels the hotel and the flight. Its retry books all three.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from osprotocol import Context, connect, current_step, step, workflow

@@ -7,8 +7,6 @@ The workflows of console_workflows.py really run, on a virtual clock that starts
 Every run has the label sample=yes. Without git commits, as in an unpacked archive, there are fewer samples.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import heapq

@@ -3,8 +3,6 @@
 They read the commits and documents of this checkout, and write to .osp/console/files. Nothing leaves the machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import html
 import json

@@ -7,8 +7,6 @@ Each file is one step: its result is kept, a failing one is tried again, and one
 others. Killed in the middle and started again, the run continues with the remaining files.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import hashlib

@@ -8,8 +8,6 @@ minutes later, and once more after that. If it still fails, correct it and run `
 imported again. `report.txt` in the folder says how it went.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import csv

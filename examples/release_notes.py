@@ -9,8 +9,6 @@ Without a terminal the answers come from examples/release_notes_answers.json. St
 started again, it continues the same run and repeats no completed step.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -8,8 +8,6 @@ neither asks the model again nor reads a file again. MODEL names the model, as P
 stands in.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -7,8 +7,6 @@ between its effect (the line in the ledger) and its commit when the process died
 the step's own key by then, and so does not take the line twice.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import hashlib

@@ -1,7 +1,5 @@
 """A certificate for servers that tests start."""
 
-from __future__ import annotations
-
 import ssl
 from datetime import UTC, datetime
 from ipaddress import ip_address

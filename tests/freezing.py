@@ -1,7 +1,5 @@
 """Freezing a process between its commits: one that is stopped inside a commit holds SQLite's lock against everybody."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

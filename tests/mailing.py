@@ -1,7 +1,5 @@
 """`MailServer`: takes mail by SMTP on a free port of this machine, in the event loop of the test."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from email import message_from_bytes, policy

@@ -1,7 +1,5 @@
 """`Office`: a notifier that a test lets look, and what it would have sent."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Programs from the npm registry that tests need. `python -m tests.npm PACKAGE@VERSION` installs one in `.agents`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

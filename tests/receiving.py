@@ -1,7 +1,5 @@
 """`Receiving`: another system that takes webhooks, on a free port of this machine, in the event loop of the test."""
 
-from __future__ import annotations
-
 import asyncio
 from types import TracebackType
 from typing import Any, NamedTuple, Self

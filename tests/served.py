@@ -1,7 +1,5 @@
 """`Served`: a real server around a client, on a free port of this machine, in the event loop of the test."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from functools import partial

@@ -1,7 +1,5 @@
 """`FakeSlack`: as much of Slack as the server uses, on a free port of this machine, in the event loop of the test."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

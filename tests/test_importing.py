@@ -1,7 +1,5 @@
 """What `import osprotocol` gives, and what it does not load for that."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

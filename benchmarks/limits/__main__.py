@@ -1,7 +1,5 @@
 """One measurement, printed as JSON: python -m limits URL limit|retries RUNS."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -1,7 +1,5 @@
 """An API on loopback that has a rate limit, fails now and then, and once refuses everything for a while."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,7 +1,5 @@
 """The workflow that calls the mock API, and its worker: python -m limits.worker URL."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

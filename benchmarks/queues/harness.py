@@ -5,8 +5,6 @@
 A `client` starts a `worker` of the same module, which ends with their process group. One that is `alone` does both.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import subprocess

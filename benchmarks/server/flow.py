@@ -1,7 +1,5 @@
 """What the server benchmark runs: five steps, and a question with a step behind it."""
 
-from __future__ import annotations
-
 import os
 import time
 

@@ -5,8 +5,6 @@ python benchmarks/server/load.py [--seconds 60] [--streams 200] [--rate 50] [--v
 Three processes share the cores: the server with its workers, this script, and the reader of the streams.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

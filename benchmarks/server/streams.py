@@ -1,7 +1,5 @@
 """Reads a server's event streams in a process of its own, so that parsing them delays no timed request."""
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import re

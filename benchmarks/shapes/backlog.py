@@ -1,7 +1,5 @@
 """The time of a run while 100,000 wait vs. 1,000, at a concurrency of 10."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

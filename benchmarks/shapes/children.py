@@ -1,7 +1,5 @@
 """A vote on one of 3,000 children of a parked run vs. one of 300."""
 
-from __future__ import annotations
-
 import statistics
 
 from osprotocol import Context, workflow

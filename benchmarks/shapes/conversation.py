@@ -1,7 +1,5 @@
 """Turn 500 of a conversation against turn 50 in a warm worker, and how long a cold replay holds the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

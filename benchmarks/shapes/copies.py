@@ -1,7 +1,5 @@
 """Large databases in seconds: real runs, copied in SQL with their journals and requests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 

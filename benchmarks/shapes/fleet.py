@@ -1,7 +1,5 @@
 """Twenty workers with ten workflows: what they ask of PostgreSQL while idle, and how they share slow runs."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """An empty inbox among 100,000 open requests for others vs. 10,000."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

@@ -1,7 +1,5 @@
 """Whether the journal of a run holds 10,000 children that are approved one by one, while it is parked between votes."""
 
-from __future__ import annotations
-
 import asyncio
 
 from osprotocol import Client

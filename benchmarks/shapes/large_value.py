@@ -1,7 +1,5 @@
 """A model of 1 MB from one step to the next vs. pydantic's own dump and load."""
 
-from __future__ import annotations
-
 import time
 
 from pydantic import BaseModel

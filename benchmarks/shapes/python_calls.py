@@ -1,7 +1,5 @@
 """Python calls on all threads, and cyclic garbage, of a run, a further step and a parked vote, 100 at once."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

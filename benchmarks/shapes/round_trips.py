@@ -1,7 +1,5 @@
 """A worker's round trips to PostgreSQL for a run of one step, with 1 and with 50 workflows."""
 
-from __future__ import annotations
-
 import asyncio
 
 from workload.workflows import sequence

@@ -1,7 +1,5 @@
 """What a shape is given, and what it gives back."""
 
-from __future__ import annotations
-
 import uuid
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What it costs to wake a parked run until it is parked again."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable

@@ -1,7 +1,5 @@
 """Worker processes behind a relay that counts what they send: python -m shapes.workers URL WORKFLOWS."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

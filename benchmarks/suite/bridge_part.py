@@ -1,7 +1,5 @@
 """One Celery application, with Celery's worker on Redis and with the bridge."""
 
-from __future__ import annotations
-
 from suite import comparisons, report
 from suite.comparisons import Comparison, Row
 from suite.part import Plan, Section

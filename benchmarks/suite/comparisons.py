@@ -1,7 +1,5 @@
 """Groups of setups that take turns, the ratios between them, and the project's targets for these."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Who is measured on SQLite, with what settings, and in which environment."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from suite.environments import OUR_ENVIRONMENT

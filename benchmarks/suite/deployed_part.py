@@ -1,7 +1,5 @@
 """What deployments get: PostgreSQL at a distance, ordinary options, streams, and a separate worker on SQLite."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from suite import comparisons

@@ -1,7 +1,5 @@
 """The peers' virtual environments, made once and again when their pinned versions change."""
 
-from __future__ import annotations
-
 import compileall
 import hashlib
 import os

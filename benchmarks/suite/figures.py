@@ -1,7 +1,5 @@
 """The figures on SQLite: what each one is called, which phase gives it, and which way is better."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

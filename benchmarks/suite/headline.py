@@ -1,7 +1,5 @@
 """The README's table, from the figures in docs/performance.md. In benchmarks/, `python -m suite.headline` writes it."""
 
-from __future__ import annotations
-
 from suite import page, report
 from suite.places import PAGE, README
 

@@ -1,7 +1,5 @@
 """What 300 workflows and six workers add to the latency of one task."""
 
-from __future__ import annotations
-
 from suite import comparisons
 from suite.comparisons import Comparison, Row
 from suite.part import Plan, Section

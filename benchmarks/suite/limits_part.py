@@ -1,7 +1,5 @@
 """Runs that call an API with a quota, with a limit on their step and with plain retries."""
 
-from __future__ import annotations
-
 import statistics
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """The sections of the documents that the benchmark writes, each between two markers."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from datetime import datetime

@@ -1,7 +1,5 @@
 """What every part of the benchmark is given, and what it gives back."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """One measurement of one contender, in processes of its own."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

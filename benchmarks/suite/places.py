@@ -1,7 +1,5 @@
 """Where the benchmark finds and puts things."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 BENCHMARKS = Path(__file__).resolve().parent.parent

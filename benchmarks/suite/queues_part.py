@@ -1,7 +1,5 @@
 """osprotocol on PostgreSQL beside job queues and workflow engines, without and with network delay."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from suite import comparisons, environments, relay, report, servers

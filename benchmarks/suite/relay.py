@@ -1,7 +1,5 @@
 """A TCP relay on loopback that delays what it passes on, and counts it."""
 
-from __future__ import annotations
-
 import contextlib
 import select
 import selectors

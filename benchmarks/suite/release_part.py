@@ -1,7 +1,5 @@
 """This checkout beside the source of a release, with the same dependencies."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from suite import comparisons

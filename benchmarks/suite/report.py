@@ -1,7 +1,5 @@
 """Figures and tables, as Markdown."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 

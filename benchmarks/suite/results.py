@@ -1,7 +1,5 @@
 """What was measured, by contender and figure."""
 
-from __future__ import annotations
-
 import math
 import statistics
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The servers that the benchmark starts on loopback. Each syncs every commit, unless Redis is told not to."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """A contender of the folders `tasks` and `queues`, and the empty store that it gets."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """What must not grow with the backlog, the history or the number of workers: each shape, and its target."""
 
-from __future__ import annotations
-
 import statistics
 import sys
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A sync task from blocking code, beside plain task queues."""
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

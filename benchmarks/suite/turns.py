@@ -3,8 +3,6 @@
 Each contender is a process group whose leader calls `workload.turns.serve`. A turn is one request and its reply.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

@@ -1,7 +1,5 @@
 """What a contender must be able to do to be measured."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from abc import ABC, abstractmethod

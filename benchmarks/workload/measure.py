@@ -1,7 +1,5 @@
 """The measurements. Each takes an opened contender and returns figures by name."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import math

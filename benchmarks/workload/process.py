@@ -1,7 +1,5 @@
 """What the operating system says about this process."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How much of each piece of work is done. Every loop ends at its count or its time, whichever comes first."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -6,8 +6,6 @@ The phase `turns` serves `suite.turns`; the others print one JSON object.
 `first_result` imports nothing that a plain program would not need, because its process start is timed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

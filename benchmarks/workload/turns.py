@@ -1,7 +1,5 @@
 """A contender's side of `suite.turns`: wait for a turn, perform the action that it names, and send back the samples."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

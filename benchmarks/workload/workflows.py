@@ -1,7 +1,5 @@
 """osprotocol's workflows for the parts of the benchmark that use a server or count calls."""
 
-from __future__ import annotations
-
 from osprotocol import Context, step, workflow
 from workload.contender import step_body
 

@@ -1,7 +1,5 @@
 """Builds the site into ``.site/html``. A broken link, an empty block or a page outside the navigation fails it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Checks the site: its links, as a browser would follow them, and that no content is missing or unrendered."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from html.parser import HTMLParser

@@ -1,7 +1,5 @@
 """The page of the HTTP API's shapes, which only the site has, and the links to it from the routes' pages."""
 
-from __future__ import annotations
-
 import re
 
 from docgen import http_reference

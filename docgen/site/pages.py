@@ -1,7 +1,5 @@
 """The pages of the site, from documents that are written to be read in the repository."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable

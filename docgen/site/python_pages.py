@@ -1,7 +1,5 @@
 """The pages of the full Python reference. mkdocstrings fills them from the source, so no agent framework is needed."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

@@ -4,8 +4,6 @@ Zensical's own search finds only sections that contain every word exactly as it 
 pages, knows the stems of words, and lets the guides rank above the reference.
 """
 
-from __future__ import annotations
-
 import html
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Each process also works on the runs of the orders. README.md says how to start it.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

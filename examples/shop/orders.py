@@ -1,7 +1,5 @@
 """What happens to an order: it is paid or cancelled, a manager looks at large ones, and it is shipped."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Literal
 

@@ -3,8 +3,6 @@
 python examples/shop/pay.py ORDER AMOUNT < secret
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

@@ -4,8 +4,6 @@ The runtime has one implementation for steps in the worker and one for steps wit
 their tests, so members that were added after the first release are not abstract.
 """
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """`Saga`: the interface of ``async with ctx.saga()``. `_runtime/operations/sagas/` implements it."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from types import TracebackType

@@ -1,7 +1,5 @@
 """`Schedule`: the handle to a schedule, which starts runs at given times."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, tzinfo
 from typing import TYPE_CHECKING, Any
 

@@ -5,8 +5,6 @@ Both stores have the same tables and columns, so rows are copied as they are, an
 tables. In this module, `sqlite` and `postgres` are the two connections.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """`StepCodec`: how the results and errors of a step are stored, where JSON alone does not bring them back."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from typing import Any, Generic, TypeVar
 

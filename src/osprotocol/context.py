@@ -4,8 +4,6 @@ This file holds the public signatures and docstrings, except those of `wait_for_
 `Context` inherits. `_runtime/operations/context.py` implements them all.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import datetime, timedelta

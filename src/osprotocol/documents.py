@@ -5,8 +5,6 @@ or ``$link``, whose value is the file's name or the URL. A file's content is nor
 stores it apart from the JSON instead; see `contents_in` and `_values/attachments.py`.
 """
 
-from __future__ import annotations
-
 import binascii
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping

@@ -11,8 +11,6 @@ Three things have similar names. A *message* is sent to a run and gets no reply.
 the run's reply. A *request* goes the other way: the run asks people for an approval, an input or attention.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing

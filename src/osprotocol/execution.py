@@ -9,8 +9,6 @@ the update that the engine returns to `_begin`. `Update.event` is the number of 
 the updates. `Engine.notices` logs alerts for the person who runs this process (`_text/alerts.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import (

@@ -1,7 +1,5 @@
 """The pytest plugin of osprotocol. It imports osprotocol only if a test of the session asks for the fixture."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from functools import cache
 from typing import TYPE_CHECKING

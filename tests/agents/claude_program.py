@@ -1,7 +1,5 @@
 """A session of Claude that makes a payment with a shell command, which a person decides."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

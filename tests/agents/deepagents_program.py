@@ -1,7 +1,5 @@
 """A deep agent that writes a file and lets a subagent make a payment, both at the same time."""
 
-from __future__ import annotations
-
 from deepagents import create_deep_agent
 from deepagents.middleware.subagents import GENERAL_PURPOSE_SUBAGENT
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage

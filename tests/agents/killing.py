@@ -5,8 +5,6 @@ starts one run, answers its requests and returns its result. It notes each effec
 imported once, run once, and forked for each life: frameworks take long to import, and to do something the first time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

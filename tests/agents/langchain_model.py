@@ -1,7 +1,5 @@
 """A chat model of LangChain that says what a script tells it to."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An agent of LangChain that looks something up, and makes two payments at the same time, which a person decides."""
 
-from __future__ import annotations
-
 from langchain.agents import create_agent
 from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langchain_core.tools import tool

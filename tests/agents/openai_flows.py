@@ -1,7 +1,5 @@
 """A scripted model, a server of MCP and a workflow for agents of the OpenAI Agents SDK."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import mcp_types

@@ -1,7 +1,5 @@
 """An agent of the OpenAI Agents SDK that looks something up, and makes two payments at the same time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from agents import Agent, function_tool, set_tracing_disabled

@@ -1,7 +1,5 @@
 """Runs the Python blocks of a page about agents as a reader would run them."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A scripted model, tools that note their calls, and a workflow for agents of Pydantic AI."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

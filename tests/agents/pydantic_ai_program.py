@@ -1,7 +1,5 @@
 """An agent of Pydantic AI that looks something up, and makes two payments at the same time, which a person decides."""
 
-from __future__ import annotations
-
 from pydantic_ai import Agent
 from pydantic_ai.messages import ModelMessage, ModelResponse, TextPart, ToolCallPart, ToolReturnPart
 from pydantic_ai.models.function import AgentInfo, FunctionModel

@@ -1,7 +1,5 @@
 """`run_claude`, with the command line that the SDK brings and a scripted model on loopback."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

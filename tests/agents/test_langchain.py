@@ -1,7 +1,5 @@
 """`Durable` for LangChain and Deep Agents."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """`run_agent` for the OpenAI Agents SDK: what its agents keep over crashes, and how people decide about their tools."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

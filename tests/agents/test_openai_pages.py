@@ -1,7 +1,5 @@
 """The Python blocks of the pages about agents on OpenAI's models run as a reader would run them, without a network."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

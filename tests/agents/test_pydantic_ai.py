@@ -1,7 +1,5 @@
 """`Durable` for Pydantic AI: what its agents keep over crashes, and how people decide about their tools."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The suite of Pydantic AI for engines that make its agents durable."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import count
 from pathlib import Path

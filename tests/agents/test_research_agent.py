@@ -1,7 +1,5 @@
 """The example that researches a folder, with its scripted model."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

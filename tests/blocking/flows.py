@@ -1,7 +1,5 @@
 """Workflows for the tests of the blocking client."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from osprotocol import Context, workflow

@@ -1,7 +1,5 @@
 """Runs the programs of this folder, on any database."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

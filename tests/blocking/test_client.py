@@ -1,7 +1,5 @@
 """Where the calls of the blocking client go, and what callers do not share."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import queue

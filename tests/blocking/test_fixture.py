@@ -1,7 +1,5 @@
 """The fixture `osp`, and through it the members of the blocking client."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

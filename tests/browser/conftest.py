@@ -1,7 +1,5 @@
 """What browser tests get: a running server, and pages that may not misbehave."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import os

@@ -1,7 +1,5 @@
 """Texts that want to be more than text: markup in every context, scripts, templates, direction changes, look-alikes."""
 
-from __future__ import annotations
-
 HIT = "window.wasHit=1"
 SCRIPT = f"<script>{HIT}</script>"
 

@@ -1,7 +1,5 @@
 """A server on a database of its own, and people who look at it with browsers."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Workflows whose runs the browser tests look at."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import date, timedelta
 from pathlib import Path

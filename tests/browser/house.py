@@ -4,8 +4,6 @@ The tests of this folder run on that loop, beside the server that they look at: 
 browser and the server's people directly. Other tests keep their own loops.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import threading

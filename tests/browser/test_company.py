@@ -1,7 +1,5 @@
 """People who sign in with the account of their company, in a browser, which keeps strict cookies from other sites."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

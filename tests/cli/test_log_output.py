@@ -1,7 +1,5 @@
 """What `osp worker` prints beside the application's own logging."""
 
-from __future__ import annotations
-
 import logging
 import signal
 import sys

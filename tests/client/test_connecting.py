@@ -1,7 +1,5 @@
 """What programs without an event loop call, and how long a client that closes waits."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Where a workflow starts when nobody says where."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

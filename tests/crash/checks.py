@@ -1,7 +1,5 @@
 """What must hold in the database at every committed instant, read with plain SQL."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A clock that stands still until a test moves it, forward or back."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """What really happened, kept outside of the engine: every beginning of an effect, and whether it was allowed then."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from pathlib import Path

@@ -4,8 +4,6 @@ Death here means what it means for a process: from one instant on nothing is com
 connections close, the worker's lock is free and its row still says "alive". The next life opens the same file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

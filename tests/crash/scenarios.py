@@ -1,7 +1,5 @@
 """Workflows that together use everything that is journaled, and the people who answer and cancel them."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import timedelta

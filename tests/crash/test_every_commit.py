@@ -1,7 +1,5 @@
 """A process dies at every commit of a run, once before and once after it; the next one brings the run to its end."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import shutil

@@ -1,7 +1,5 @@
 """Hypothesis against the embedded engine: people, time, crashes and restarts in any order keep every invariant."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import shutil

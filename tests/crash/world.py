@@ -1,7 +1,5 @@
 """One crash experiment: a database, the time, the outside ledger, and the people of a scenario over several lives."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What is written in `@step(...)` and `@workflow(...)`: understood, or refused at that line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any

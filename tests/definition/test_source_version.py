@@ -1,7 +1,5 @@
 """What counts as other code: the workflow's own file, and those that it imports from the same project."""
 
-from __future__ import annotations
-
 import importlib.util
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A function with `@step` stays what it was: for pickle, for classes, for other decorators and in tracebacks."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import pickle

@@ -1,7 +1,5 @@
 """An order workflow, 24 edits of it, and how a developer follows the advice of `osp check` for each."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Takes waiting orders through an edit: `osp check`, perhaps the bad deploy, and the deploy that follows the advice."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """The world outside the order workflow, and what an order does to it as plain Python."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Coroutine

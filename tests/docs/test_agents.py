@@ -1,7 +1,5 @@
 """What the page about MCP and A2A tells people to type leads to running workflows."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Small workflows for both engines, and a wait for an event of a run."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol import Context, Execution, workflow

@@ -1,7 +1,5 @@
 """What runs and maps cost, and how that grows: counted in instructions, calls and objects, not in time."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import itertools

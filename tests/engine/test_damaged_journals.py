@@ -1,7 +1,5 @@
 """Commits that fail and journals that are damaged, seen from the engine: what goes on, and what is told."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

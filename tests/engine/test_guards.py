@@ -1,7 +1,5 @@
 """Who counts as a starter and as one person in a process of one's own, and what the log says of useless guards."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from pathlib import Path

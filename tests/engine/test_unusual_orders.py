@@ -1,7 +1,5 @@
 """Things that happen in an unusual order: each was once got wrong."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from pathlib import Path

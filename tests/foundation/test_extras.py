@@ -1,7 +1,5 @@
 """Parts of the package that need more than it installs by itself."""
 
-from __future__ import annotations
-
 import importlib
 import re
 import sys

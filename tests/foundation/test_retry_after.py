@@ -1,7 +1,5 @@
 """``Retry-After``, as seconds and in the three forms of an HTTP date."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol._foundation.clock import US_PER_S

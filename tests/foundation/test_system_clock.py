@@ -1,7 +1,5 @@
 """Timers of the system's clock: they follow the wall clock, whatever the loop's own clock says."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Who still waits for a run when the client closes, or asks afterwards, is told: nobody waits for ever."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What a client sends is what the server reads."""
 
-from __future__ import annotations
-
 from osprotocol import Cancel, Retry, RunOptions, Timeout
 from osprotocol._http.bodies import start_body
 from osprotocol.protocol.http import StartBody

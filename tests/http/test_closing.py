@@ -1,7 +1,5 @@
 """Clients and servers that close while requests are on their way: every connection ends."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

@@ -1,7 +1,5 @@
 """What running steps send, over a connection that ends."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Which changes of a run its watchers hear of."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, cast
 

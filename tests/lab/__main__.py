@@ -4,8 +4,6 @@ The harnesses' cases are split into shares. Each share is a process; as many run
 Simulation comes last and is what is shortened when the time is up; the report then says so.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import json

@@ -5,8 +5,6 @@ Some cases are signed in, some are not, some send a token that is none; some fol
 request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

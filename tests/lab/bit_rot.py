@@ -5,8 +5,6 @@ are approved, and the time of waking has come. What a plain connection reads of 
 not as they were. Such a run must not have another effect; runs whose rows are as they were go on.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import random

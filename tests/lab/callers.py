@@ -1,7 +1,5 @@
 """Those who call: each has a list of things to do, does them at a process, and keeps what it was told."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Awaitable, Callable

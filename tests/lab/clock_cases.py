@@ -5,8 +5,6 @@ other, in seconds after the start. From the first instant at or after the due ti
 before that it must not have, and no later instant undoes it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

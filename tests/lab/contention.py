@@ -1,7 +1,5 @@
 """Eight processes claim the runs of one file, beside a long reader and a program that holds the write lock."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """What the processes of the contention harness do."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

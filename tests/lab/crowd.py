@@ -1,7 +1,5 @@
 """Processes for harnesses: forked from a server that has imported everything, before any database is open."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import multiprocessing

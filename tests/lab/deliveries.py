@@ -5,8 +5,6 @@ and then, refuses some messages for good, and sometimes takes one whose answer g
 and on, and replay. In the end everything that the webhook wants was received, the events of each run in their order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import types

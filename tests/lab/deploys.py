@@ -3,8 +3,6 @@
 A case is one program, on SQLite. Five in six are edited, so `--count 6000` runs 5,000 edited programs.
 """
 
-from __future__ import annotations
-
 from tests.lab.harness import Harness, Tally, Violation, main
 from tests.oracle.deploys.search import check
 from tests.oracle.search import Departure

@@ -3,8 +3,6 @@
 Written from the documentation, without a look at what the product does; nothing here imports it. People have one name.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A disk that fails when a test says so: a VFS under the real engine, with the real files behind it."""
 
-from __future__ import annotations
-
 import itertools
 import types
 from collections import Counter

@@ -4,8 +4,6 @@ The people are in this process, which is never killed; they remember what they w
 into a ledger, in order. In the end a worker that lives has to bring every run to its end, and the three have to agree.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

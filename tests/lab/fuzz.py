@@ -6,8 +6,6 @@ time does not grow faster than the input.
 `tests/lab/fuzzing` has the targets, `fuzzing/corpus` what reached new code, `fuzzing/found.py` what found something.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from random import Random

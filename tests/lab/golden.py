@@ -5,8 +5,6 @@ A case loads one of the files and lets people, time and deaths come: the run end
 journal holds is done again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

@@ -3,8 +3,6 @@
 Kept files are replayed with this code. So what is here never changes; new stages come beside it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable

@@ -3,8 +3,6 @@
 The guarantee G1 has the anchor ``g1`` on that page.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ A case is a number. Everything that a case does by chance follows from its numbe
 ``python -m tests.lab.NAME --first N --count 1`` does the same again.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

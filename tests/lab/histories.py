@@ -4,8 +4,6 @@ What each caller asked, when, and what it was told is kept outside the processes
 an order of single calls that explains all answers, and the tables have to hold what that order leads to.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from collections import Counter

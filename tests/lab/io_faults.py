@@ -1,7 +1,5 @@
 """Every call of a disk fails: each kind of fault, once and for a while, at every place of every play."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools

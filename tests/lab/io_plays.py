@@ -1,7 +1,5 @@
 """What is played on failing disks: workflows of the crash tests and two more, with the people who answer."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A process on a disk that may fail: the real engine and client, on an event loop whose waiting takes no time."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

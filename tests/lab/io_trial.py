@@ -1,7 +1,5 @@
 """One process with runs on a disk that fails once or for a while: what callers are told, against what the file says."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable

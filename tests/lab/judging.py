@@ -1,7 +1,5 @@
 """What was told against what the tables hold."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any

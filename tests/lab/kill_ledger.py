@@ -1,7 +1,5 @@
 """What the ledger outside, the callers and the file say about killed workers, and where they contradict each other."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field

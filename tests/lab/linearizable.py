@@ -4,8 +4,6 @@ The exhaustive search of Wing and Gong: pick a call that may have been the next 
 have answered, go on from there, and go back when that leads nowhere. What was tried once is not tried again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Generic, Protocol, TypeVar

@@ -1,7 +1,5 @@
 """Folders in memory for harnesses to which the disk is not the point."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ processes that start at once on an old file, and code of version 1 on a file of 
 other mixes of versions do not exist yet.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import hashlib

@@ -7,8 +7,6 @@ set up, is an error: some need PostgreSQL, redis-server or the agent frameworks.
 Cases: one for each bug, then a control run of each named test, which has to pass on the unchanged copy.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -8,8 +8,6 @@ Cases: 0 to 19 are the first image of each point for each scenario and way of wa
 from 40 on each is one image of a first life and the images of the life that goes on from it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import tempfile

@@ -3,8 +3,6 @@
 A case is one seed of the generator. Its number also chooses what the programs are made of, and where they run.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import cache
 

@@ -1,7 +1,5 @@
 """A large fleet of parked runs outlives the kill of its process: soon ready, nothing early, all of it goes on."""
 
-from __future__ import annotations
-
 import shutil
 from collections import Counter
 from contextlib import closing

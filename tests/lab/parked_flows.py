@@ -1,7 +1,5 @@
 """What the processes of the parked fleet do."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -4,8 +4,6 @@ A case is a kind of branch, an order of completions, and how the process fares: 
 and whether what waits is taken out of memory. All orders of up to four branches come first, then sampled ones of five.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

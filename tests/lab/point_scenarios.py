@@ -1,7 +1,5 @@
 """Scenarios with what those of the crash tests leave out: callbacks, steps that begin once at most, and upkeep."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import timedelta
 from pathlib import Path

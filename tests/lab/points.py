@@ -3,8 +3,6 @@
 The points are before and after calls of the real classes' own methods, which are wrapped while somebody watches.
 """
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import threading

@@ -4,8 +4,6 @@ A case is one image of the disk of a recorded workload. At durability ``full`` n
 ``normal`` only the newest commits are, never a person's decision, a start, or what was told before one of those.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import shutil

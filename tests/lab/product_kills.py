@@ -4,8 +4,6 @@ Callers keep what they were told; afterwards it is compared with the file, with 
 with what was read from the live streams.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

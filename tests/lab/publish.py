@@ -4,8 +4,6 @@ A result replaces the earlier ones of its harness. One that failed stays until `
 rerun hides no failure.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

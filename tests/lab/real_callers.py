@@ -1,7 +1,5 @@
 """A process from which people act, for one history after the other. It reads and writes a JSON line a command."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -4,8 +4,6 @@ Two processes live for the whole share; each history has a file of its own, and 
 instants of the calls are those of the machine's monotonic clock.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

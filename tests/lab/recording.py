@@ -1,7 +1,5 @@
 """A simulated world in which every call, every death and every setting of a clock is kept, in order."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.lab.callers import hear

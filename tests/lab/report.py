@@ -1,7 +1,5 @@
 """The lab's report: what was done, what it reached, what did not hold."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform

@@ -1,7 +1,5 @@
 """Sagas: simulated worlds in which blocks of `ctx.saga` fail, time out, and are cancelled, killed and retried."""
 
-from __future__ import annotations
-
 from tests.lab.harness import Harness, Tally, main
 from tests.lab.sim.crossings.rollbacks import Rollbacks
 from tests.lab.simulation import play

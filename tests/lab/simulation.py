@@ -8,8 +8,6 @@ Of every 400 cases, the first 300 put a few features under many faults, the last
 others are crossings: they draw from every feature, and count which pairs of them met.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from collections import Counter

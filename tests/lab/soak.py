@@ -5,8 +5,6 @@ slowly or not at all; runs flood their logs. Measured from outside: memory, desc
 database, how long a read and a start take, and how many rows a run leaves.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -3,8 +3,6 @@
 Written from the contract and the documentation, without a look at what the product does; nothing here imports it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """A database in memory, for harnesses that need no file."""
 
-from __future__ import annotations
-
 import apsw
 
 from osprotocol._sqlite import database

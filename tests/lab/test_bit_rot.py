@@ -1,7 +1,5 @@
 """The small share of the bit flips, and the flips that were once got wrong."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The small share of the clock cases."""
 
-from __future__ import annotations
-
 import os
 
 from tests.lab.clock_cases import CASES, HARNESS

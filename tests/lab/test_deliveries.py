@@ -1,7 +1,5 @@
 """Some hundred stories of webhooks: nothing is lost, and each run is told in order."""
 
-from __future__ import annotations
-
 from osprotocol._foundation.clock import US_PER_S
 from tests.lab.deliveries import HARNESS, World
 from tests.lab.harness import Tally, check_small

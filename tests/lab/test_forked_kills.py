@@ -1,7 +1,5 @@
 """Workers killed at any instant: the small share, and what the ledger's reader has to find."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol import connect

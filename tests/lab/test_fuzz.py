@@ -1,7 +1,5 @@
 """The byte fuzzer's small share, what it found before, and that its own parts do what they say."""
 
-from __future__ import annotations
-
 import ctypes
 import dataclasses
 import mmap

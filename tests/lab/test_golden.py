@@ -1,7 +1,5 @@
 """The small share of the kept journals, and that each stage is what its name says."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The checker knows good histories from bad ones; the small share of the histories."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A small share of the I/O faults, what they found before, a disk that is really full, and the tools themselves."""
 
-from __future__ import annotations
-
 import json
 import logging
 import shutil

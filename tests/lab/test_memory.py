@@ -1,7 +1,5 @@
 """What a process that lives for long keeps of runs that have ended: nothing, whatever they did and whoever listens."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

@@ -1,7 +1,5 @@
 """The small share of the migrations, and that every statement is among the cases."""
 
-from __future__ import annotations
-
 from tests.lab.migrations import HARNESS, STATEMENTS, kind_of, statements_of_migration
 
 

@@ -1,7 +1,5 @@
 """The bugs made by hand: every one can still be put in, is caught for its reason, and two of them are, here and now."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The named points: the small share, and what the table and the images of a death have to be."""
 
-from __future__ import annotations
-
 import inspect
 from pathlib import Path
 

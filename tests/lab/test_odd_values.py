@@ -1,7 +1,5 @@
 """Odd names and payload traps at every door: library, HTTP and command line refuse them, or keep them exactly."""
 
-from __future__ import annotations
-
 import io
 import json
 from contextlib import redirect_stderr, redirect_stdout

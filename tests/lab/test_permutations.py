@@ -1,7 +1,5 @@
 """The small share of the orders, and that the numbers of cases mean what they say."""
 
-from __future__ import annotations
-
 from tests.lab.permutations import EXHAUSTIVE, plan_of
 
 

@@ -1,7 +1,5 @@
 """A small share of the power cuts, and what the recorded disk itself has to be."""
 
-from __future__ import annotations
-
 import logging
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The small share of the whole-product kills, and that its verifier sees what it is there for."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

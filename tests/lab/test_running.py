@@ -1,7 +1,5 @@
 """The lab as somebody at a terminal meets it: wrong arguments, and Ctrl-C."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

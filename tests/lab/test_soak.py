@@ -1,7 +1,5 @@
 """The small share of the soak, and that what grows is seen."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Some histories of people who vote over every channel at the same time."""
 
-from __future__ import annotations
-
 from tests.lab.harness import check_small
 from tests.lab.votes import HARNESS
 

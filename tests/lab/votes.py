@@ -6,8 +6,6 @@ the run. The rules, the queries and the transactions are the real ones, on a dat
 told follows `tests.lab.electorate`, and in the end the tables have each person and each approver once.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Every situation that a run can be in, each reached by commands from the start, and every command."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Approvals whose approvers change what they approve, sentence by sentence."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

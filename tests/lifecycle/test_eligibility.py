@@ -1,7 +1,5 @@
 """Who may answer: groups, four eyes, deputies, delegation and escalation, sentence by sentence and at random."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

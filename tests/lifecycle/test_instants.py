@@ -1,7 +1,5 @@
 """A run is created, starts and ends in that order, whatever the clocks of the processes say."""
 
-from __future__ import annotations
-
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.transition import timeout_at
 from tests.lifecycle.situations import MS, SECOND, T0, WORKER, Story

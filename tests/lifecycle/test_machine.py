@@ -1,7 +1,5 @@
 """A state machine: any commands in any order, against a small model, with invariants after each."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Backoff, positions and the check of answers against a JSON Schema."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Annotated, Any, Literal
 

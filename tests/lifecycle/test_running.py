@@ -1,7 +1,5 @@
 """Pause, cancel, timeout, retry, death and children, sentence by sentence."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol._foundation.clock import to_iso

@@ -1,7 +1,5 @@
 """What runs spend: exact totals, budgets, and what an answer does to them."""
 
-from __future__ import annotations
-
 from functools import reduce
 from operator import add
 from typing import Any

@@ -1,7 +1,5 @@
 """The lifecycle table: every situation x every command, against what is written down in table.txt."""
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 from typing import get_args

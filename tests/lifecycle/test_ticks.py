@@ -1,7 +1,5 @@
 """When schedules are due, around the hours that come twice or not at all."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from itertools import islice
 from zoneinfo import ZoneInfo

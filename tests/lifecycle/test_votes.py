@@ -1,7 +1,5 @@
 """Votes, answers and expiry, sentence by sentence."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 After each action, what a client sees of all runs has to be one of the outcomes that the model allows.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

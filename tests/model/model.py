@@ -4,8 +4,6 @@ A run of the model does what `program.py` does: it obeys the orders that it gets
 in which order things happen within one instant, so `outcomes` tries every order, and an engine has to match one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from copy import copy
 from dataclasses import dataclass, field, replace

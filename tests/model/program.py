@@ -1,7 +1,5 @@
 """The workflows that the state machine runs: each obeys the orders that it gets as messages."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime
 from typing import Any

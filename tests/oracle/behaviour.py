@@ -1,7 +1,5 @@
 """What a value does, as text: two values behave the same if their descriptions are equal."""
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import io

@@ -1,7 +1,5 @@
 """The kinds of callables that programs pass to `ctx.step`, as source code."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from textwrap import indent
 

@@ -1,7 +1,5 @@
 """Writes the steps of a program, and notes for each what an engine may say about it."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

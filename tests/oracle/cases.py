@@ -1,7 +1,5 @@
 """What the oracle checks, as plain data: a program, and what happens to the workers that run it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Runs a case on an engine, one worker after another. Only the database and the `History` outlive a worker."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -1,7 +1,5 @@
 """Workers in other processes, each with its own hash seed, so that sets have another order on replay."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A process with an engine, on SQLite or PostgreSQL, that can be killed at a commit."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Generates programs: the source of a module whose workflow `main` follows the documented rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any, Literal

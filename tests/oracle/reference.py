@@ -3,8 +3,6 @@
 It has no journal and uses nothing of osprotocol but two of its exception classes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import inspect

@@ -1,7 +1,5 @@
 """Looks for a program that an engine runs differently from plain Python, and makes it as small as it can."""
 
-from __future__ import annotations
-
 import itertools
 import traceback
 from collections import Counter

@@ -1,7 +1,5 @@
 """Writes the statements of a workflow. Each adds what it has learned to the list `seen`, which a last step records."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace

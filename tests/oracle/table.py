@@ -1,7 +1,5 @@
 """Each kind of value in each use, as small programs. The generator combines them; this leaves none to chance."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """The oracle itself: it tells values apart, and allows an engine only what the guarantee allows."""
 
-from __future__ import annotations
-
 import ast
 from collections import Counter
 from dataclasses import replace

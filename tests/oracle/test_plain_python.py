@@ -1,7 +1,5 @@
 """On SQLite, a run has the result and the effects of plain Python, or says why it cannot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

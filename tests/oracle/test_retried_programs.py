@@ -1,7 +1,5 @@
 """Programs that collect a failure, and that the long search has found."""
 
-from __future__ import annotations
-
 from tests.oracle.cases import Case, Program
 from tests.oracle.search import Oracle
 

@@ -1,7 +1,5 @@
 """The kinds of values that programs pass around, as source code, and what an engine may do with each."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Compares what an engine did with what plain Python does, and knows the few differences that are allowed."""
 
-from __future__ import annotations
-
 import difflib
 import itertools
 import re

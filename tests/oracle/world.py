@@ -1,7 +1,5 @@
 """The outside world of a program: the ledger of its effects, an outage, and the people and messages it waits for."""
 
-from __future__ import annotations
-
 import linecache
 import re
 import sys

@@ -1,7 +1,5 @@
 """Every feature that the simulation lists, used by many runs at once between a client and a separate worker."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from dataclasses import replace

@@ -5,8 +5,6 @@ People start runs with steps, sleeps, approvals and children, vote on the same r
 every answer that a person got. In the end every run has to come to its end, and ledger, people and database agree.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

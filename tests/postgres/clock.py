@@ -1,7 +1,5 @@
 """`SharedClock`: virtual time of engines that tell each other through a server what they did."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """`Cluster`: three PostgreSQL nodes that Patroni manages, and PgBouncer in front of the one that leads."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

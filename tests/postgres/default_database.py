@@ -1,7 +1,5 @@
 """A schema that `OSP_URL` names, for tests of the clients that nobody opens or closes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

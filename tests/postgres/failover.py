@@ -1,7 +1,5 @@
 """A primary server and its standby: their common URL, and the standby taking over."""
 
-from __future__ import annotations
-
 from tests.postgres.server import Server
 
 

@@ -1,7 +1,5 @@
 """The harness of the engine on PostgreSQL: a schema for each scenario, and a clock that is set."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """`Pooler`: PgBouncer in transaction mode in front of a server."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """`Proxy`: a way to a server that can be cut at the worst moment."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

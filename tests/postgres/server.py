@@ -1,7 +1,5 @@
 """`Server`: a PostgreSQL server for tests, which is gone with them."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import os

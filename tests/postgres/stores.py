@@ -1,7 +1,5 @@
 """Stores for tests, each as another process would have the database open, and what a refused one says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """What is wrong with a server, a URL or a role is told in one line that says what to do."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

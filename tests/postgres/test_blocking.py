@@ -1,8 +1,6 @@
 """The blocking client on PostgreSQL."""
 
 # ruff: noqa: F811 - a fixture is imported
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg

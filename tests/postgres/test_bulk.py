@@ -1,7 +1,5 @@
 """Bulk actions take a few round trips for each page of runs, and keep the order of the runs."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """A run that is started in the caller's own transaction exists exactly if that is committed."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A chain of retries costs in proportion to its length, in calls and in the statements of transactions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """What a run of many chapters leaves behind on PostgreSQL."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.engine.runs.chapters import CHECKS, Check

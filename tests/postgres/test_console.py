@@ -1,7 +1,5 @@
 """A page of the console takes few round trips, however many rows it shows."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A process whose first connection is cut while it starts."""
 
-from __future__ import annotations
-
 import itertools
 import logging
 import socket

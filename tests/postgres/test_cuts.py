@@ -1,7 +1,5 @@
 """What becomes of a commit when the connection breaks while it is made."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

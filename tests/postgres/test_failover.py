@@ -1,7 +1,5 @@
 """The primary server dies, or hangs, and a standby takes over."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from datetime import datetime

@@ -1,7 +1,5 @@
 """All events in one order: none is skipped because it was committed later than one with a higher number."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """``osp migrate --grant`` in a database whose new functions are not executable by everybody."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The round trips of an operation on PostgreSQL do not follow the number of runs in it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Large values in PostgreSQL: several machines add and remove uses of the same one, and none goes that somebody has."""
 
-from __future__ import annotations
-
 import threading
 from functools import partial
 from pathlib import Path

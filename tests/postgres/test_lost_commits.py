@@ -1,7 +1,5 @@
 """An asynchronous standby takes over without the last events of runs, which then use the same numbers again."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator

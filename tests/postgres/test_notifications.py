@@ -1,7 +1,5 @@
 """Notifications on PostgreSQL: several servers share the work."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """However many runs there are, work, lists and the inbox find theirs by an index."""
 
-from __future__ import annotations
-
 import psycopg
 import pytest
 

@@ -1,7 +1,5 @@
 """Through a pooler in transaction mode everything works; it only takes longer until others hear of it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import psycopg

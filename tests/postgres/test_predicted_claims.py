@@ -1,7 +1,5 @@
 """An idle worker claims a new run in one round trip, and a wrong prediction changes nothing."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import psycopg

@@ -1,7 +1,5 @@
 """SQLite and PostgreSQL are asked the same: queries, parameters, columns and tables."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """No answer and no effect rests on a row that the synchronous standby lacks."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import signal

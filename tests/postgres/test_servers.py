@@ -1,7 +1,5 @@
 """Several servers on one database: people, tokens, sessions and live streams are not one server's."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime, timedelta
 

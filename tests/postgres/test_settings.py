@@ -1,7 +1,5 @@
 """The settings that a session inherits from its role change nothing, directly or behind a pooler."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads that are asked at the same time share their round trips, and nothing else."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

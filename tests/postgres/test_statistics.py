@@ -3,8 +3,6 @@
 The server logs the plan of each statement that it executes, also in triggers, so a new query is covered too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

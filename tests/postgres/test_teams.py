@@ -1,7 +1,5 @@
 """The queries for limited users and for the audit export, on PostgreSQL."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

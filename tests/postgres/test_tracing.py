@@ -1,8 +1,6 @@
 """Traces on PostgreSQL: starts in the caller's transaction."""
 
 # ruff: noqa: F811 - a fixture is imported
-from __future__ import annotations
-
 from collections import Counter
 
 import psycopg

@@ -1,7 +1,5 @@
 """`osp move` takes a file's runs along, and `osp backup` brings them back into one."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What people and their tools see of runs in SQL."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from pathlib import Path

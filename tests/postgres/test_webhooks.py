@@ -1,7 +1,5 @@
 """Webhooks on PostgreSQL: events that appear late are told, and several servers share the work."""
 
-from __future__ import annotations
-
 import json
 
 import psycopg

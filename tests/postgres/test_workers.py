@@ -1,7 +1,5 @@
 """Worker processes on one database: one is killed, one freezes, one ends cleanly, and the runs go on."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A nursery, a database and a ledger for each test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Run as a program it reads one JSON command a line and answers with one: `fork` g
 When the test goes away, so do the children.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import json

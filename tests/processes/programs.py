@@ -1,7 +1,5 @@
 """What the processes of these tests do: workflows whose effects go into an append-only file, and workers for them."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import hashlib

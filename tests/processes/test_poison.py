@@ -1,7 +1,5 @@
 """A run whose execution kills its process, among two hundred good ones."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Steps and libraries that read the database's own files: nothing is lost by it, and the database stays whole."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import apsw

@@ -1,7 +1,5 @@
 """Code that is deployed anew while 500 runs wait for a person: another process with changed code on the same file."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import subprocess

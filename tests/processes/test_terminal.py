@@ -1,7 +1,5 @@
 """A second process that does not work on runs: what it sees of them and does to them while another works."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from pathlib import Path

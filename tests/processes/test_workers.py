@@ -1,7 +1,5 @@
 """Several worker processes on one file: who executes what, and what if one dies, freezes or is asked to end."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from pathlib import Path

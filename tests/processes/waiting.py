@@ -1,7 +1,5 @@
 """Waiting for what other processes do, and a second process's view: a client that does not work itself."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path

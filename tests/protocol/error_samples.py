@@ -1,7 +1,5 @@
 """One example of every error, as it would be raised."""
 
-from __future__ import annotations
-
 from osprotocol import errors as e
 
 RUN, REQUEST = "2h8k1r", "2h8k1r-5"

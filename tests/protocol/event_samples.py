@@ -1,7 +1,5 @@
 """One example of every event, with what it means and what its data holds."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from osprotocol.protocol.events import Event, EventType

@@ -1,7 +1,5 @@
 """What happens beyond every limit: an error, or what these words say."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from osprotocol import errors as e

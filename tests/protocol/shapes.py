@@ -1,7 +1,5 @@
 """One full and one bare example of every shape that goes over the wire."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 from osprotocol.protocol._options import Options

@@ -1,7 +1,5 @@
 """The error tree: what programs and people can rely on."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 import re

@@ -1,7 +1,5 @@
 """The generated parts of the documents are what the code makes now."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 from types import ModuleType

@@ -1,7 +1,5 @@
 """Every wire shape against the JSON file that other programs were written for."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

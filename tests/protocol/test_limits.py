@@ -1,7 +1,5 @@
 """What the documents say of limits is so."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from datetime import timedelta

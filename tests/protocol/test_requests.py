@@ -1,7 +1,5 @@
 """A request that was read through a client is a value like any other."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Types that change under waiting runs: what still loads goes on; what does not is a mismatch, and never an end."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

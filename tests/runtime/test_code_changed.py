@@ -1,7 +1,5 @@
 """Code that was changed under a waiting run: a mismatch is named, nothing happens, and mended code goes on."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """An exception that Python's own `traceback` module cannot read still ends its run."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol import Context, testing, workflow

@@ -1,7 +1,5 @@
 """What the list of steps, the API and the console show of checkpoints. These facts hold on both engines."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from html import unescape

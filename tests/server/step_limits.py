@@ -1,7 +1,5 @@
 """What snapshots, queues, metrics and the console say of steps that wait for a limit. They hold on both engines."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A record that cannot be read is shown as damaged, and hides nothing else."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import apsw

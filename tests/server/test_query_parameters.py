@@ -1,7 +1,5 @@
 """What every route does alike: unknown query parameters, HEAD, and what there is none of."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """`osp serve` as its own process: it starts, says where, and stops in order."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """Services for tests, people who act, commits that fail, and a log that somebody tampers with."""
 
-from __future__ import annotations
-
 import copy
 import logging
 from collections.abc import AsyncIterator, Iterator

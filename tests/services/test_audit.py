@@ -1,7 +1,5 @@
 """What people do to runs is in the log: in the commit of the change, once, and only if it happened."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Awaitable, Callable

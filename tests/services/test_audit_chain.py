@@ -1,7 +1,5 @@
 """The chain of hashes: what somebody who can write the file does to the log is found."""
 
-from __future__ import annotations
-
 import multiprocessing
 import threading
 from collections.abc import Callable

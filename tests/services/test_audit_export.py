@@ -1,7 +1,5 @@
 """The audit export: what it holds, for which period, and that no text in its CSV becomes a formula."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import io

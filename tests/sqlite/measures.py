@@ -1,7 +1,5 @@
 """What SQLite does and holds: the plan of a query, the instructions of an operation, and the large values of a file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
 from pathlib import Path

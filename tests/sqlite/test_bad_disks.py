@@ -1,7 +1,5 @@
 """Disks, files and neighbours that misbehave: a clear error each, and nothing lost."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

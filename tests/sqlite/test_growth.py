@@ -1,7 +1,5 @@
 """What SQLite does for an operation, in instructions of its machine, is the same at ten times the rows."""
 
-from __future__ import annotations
-
 import contextlib
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Values over 64 KiB in a file: kept once, written beside the event loop, and gone with the last run that has them."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Whose database it is, and who else can get at it."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import stat

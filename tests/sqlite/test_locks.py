@@ -1,7 +1,5 @@
 """Locks that hold whatever the process does with the file. To the system each `PosixLocks` is a process of its own."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sqlite3

@@ -1,7 +1,5 @@
 """A new database that several processes open at the same moment."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import apsw

@@ -3,8 +3,6 @@
 The other process is a store that commits without yielding, so the client's event loop stands still meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import aclosing, closing

@@ -1,7 +1,5 @@
 """The schema defends itself, and every query finds its rows by an index."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

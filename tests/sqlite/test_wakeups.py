@@ -1,7 +1,5 @@
 """How a process learns of the commits of others."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

@@ -1,7 +1,5 @@
 """Where an answered run stands in the queue, for both engines."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol import Context, connect, task, workflow

@@ -1,7 +1,5 @@
 """Situations in which the work of a store must not follow the number of rows, for both engines."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import AsyncIterator, Sequence

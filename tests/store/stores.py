@@ -1,7 +1,5 @@
 """A store for tests, and rows for it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable

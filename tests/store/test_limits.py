@@ -1,7 +1,5 @@
 """Limits, ids and names: what is over or unusable is refused with an error that says so."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

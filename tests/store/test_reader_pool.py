@@ -1,7 +1,5 @@
 """Reading beside the event loop: nobody waits for a question but who asked it."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import weakref

@@ -1,7 +1,5 @@
 """A restored backup: its original may have gone on, so nothing of it executes again unasked."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from datetime import timedelta

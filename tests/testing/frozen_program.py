@@ -1,7 +1,5 @@
 """Executes runs under a frozen clock, in a process in which nothing has been imported or compiled yet."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import warnings

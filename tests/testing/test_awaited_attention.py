@@ -1,7 +1,5 @@
 """Under `testing.connect`, a wait for a run that needs attention fails with the reason, unless somebody answers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

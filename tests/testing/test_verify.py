@@ -1,7 +1,5 @@
 """`testing.verify`: what it finds, with the line, and what it lets pass."""
 
-from __future__ import annotations
-
 import asyncio
 import cProfile
 import inspect

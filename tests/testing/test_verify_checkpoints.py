@@ -1,7 +1,5 @@
 """`testing.verify` cuts a step off after a checkpoint: what it finds then, and what it lets pass."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections import Counter

@@ -1,7 +1,5 @@
 """How an edit of a payload is named."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a JSON value says, in words for people."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Templates of titles, and what people see of the arguments of a failed step."""
 
-from __future__ import annotations
-
 import warnings
 from dataclasses import dataclass
 from inspect import signature

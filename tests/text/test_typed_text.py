@@ -1,7 +1,5 @@
 """Numbers, dates and times as people type them."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol._text.dates import parse_date, parse_datetime, parse_time

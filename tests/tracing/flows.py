@@ -1,7 +1,5 @@
 """A child workflow, and the spans that it leaves."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from osprotocol import Context, step, workflow

@@ -1,7 +1,5 @@
 """The SDK of OpenTelemetry as the application's provider, for one test."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

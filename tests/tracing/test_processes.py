@@ -1,7 +1,5 @@
 """Traces where other threads and processes take part."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

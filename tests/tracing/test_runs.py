@@ -1,8 +1,6 @@
 """The trace of a run. What depends on the store is tested on both engines."""
 
 # ruff: noqa: F811 - a fixture is imported, because tests in several folders use it
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

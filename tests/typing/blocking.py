@@ -1,7 +1,5 @@
 """Checked, never run: the blocking client has the types of the async one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, assert_type
 

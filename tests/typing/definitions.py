@@ -1,7 +1,5 @@
 """Checked by mypy and pyright, never run: workflows and steps as a user defines them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from osprotocol import Context, Limit, Retry, RetryLater, Timeout, step, task, workflow

@@ -1,7 +1,5 @@
 """Checked, never run: what the context's operations take and give."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Annotated, Any, assert_type

@@ -1,7 +1,5 @@
 """Checked, never run: the output type flows from the function to `await execution.result`."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, assert_type
 

@@ -1,7 +1,5 @@
 """Checked, never run: a task keeps the parameters and the result of its function."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from functools import partial
 from typing import Any, assert_type

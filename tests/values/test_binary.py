@@ -1,7 +1,5 @@
 """Bytes in types: an image is a value like any other."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 import pytest

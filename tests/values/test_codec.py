@@ -1,7 +1,5 @@
 """The codec: what a value must be to be stored, and that it comes back as it was."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable

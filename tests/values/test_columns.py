@@ -1,7 +1,5 @@
 """Long lists are digested, copied and stored by columns: with the same results, and no Python call for an item."""
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import gc

@@ -1,7 +1,5 @@
 """Kinds of callables as steps, and their annotations."""
 
-from __future__ import annotations
-
 import asyncio
 import decimal
 import functools

@@ -1,7 +1,5 @@
 """The text that stands for a large value in a record: nothing else looks like it, and people can read it."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -6,8 +6,6 @@ A blocking call runs a method of the async `Client` on an event loop in another 
 loop if the program has none. These modules are imported at first use, to keep ``import osprotocol`` quick.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, Any, ParamSpec
 

@@ -15,8 +15,6 @@ Most of the module keeps that thread safe in web servers:
 signals by releasing it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import concurrent.futures.thread

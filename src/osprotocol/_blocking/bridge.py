@@ -5,8 +5,6 @@ calls, and run a query of `_engine/views/celery_monitoring.py` through the block
 block, except `input_of`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

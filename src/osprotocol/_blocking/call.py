@@ -9,8 +9,6 @@ The order is: `wait` (caller) schedules `_begin` (loop), which starts the task `
 A caller that gives up *withdraws* the call if `_begin` has not run yet, and otherwise cancels the task.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -6,8 +6,6 @@ caller's thread and follow the caller's transaction. They do so inside `no_fork`
 imports modules and builds types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import timedelta, tzinfo
 from typing import Any, Generic, ParamSpec, TypeVar

@@ -9,8 +9,6 @@ The blocking handle (`handles.py`) keeps the `StartedRun`. When a call first nee
 `StartedRun.attach` to get an async handle that *follows* the run, which means that it receives the run's changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import weakref

@@ -6,8 +6,6 @@ read side of a read-write lock whose writer is the fork. The module also provide
 under gevent.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

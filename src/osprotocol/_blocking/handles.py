@@ -12,8 +12,6 @@ A `BlockingExecution` may be created without its async handle. Its `_source` tak
 4. Otherwise: look the run up by id. That fails while the transaction that started the run is not committed.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator
 from contextvars import copy_context

@@ -4,8 +4,6 @@
 a module of their own, for which `make docs` writes the stub `mirrors.pyi`.
 """
 
-from __future__ import annotations
-
 from typing import Generic, TypeVar
 
 from osprotocol._blocking.mirror import Mirror

@@ -5,8 +5,6 @@ A handle that follows its run receives the run's changes, so it still has the ou
 are queued here and set up in batches. A handle that the caller drops at once is skipped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections import deque

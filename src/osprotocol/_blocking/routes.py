@@ -8,8 +8,6 @@ Much of the module prevents deadlocks, in which a thread waits for a loop that i
 is a plain callback: a sync callback such as ``on_failed`` that runs on an event loop and blocks it meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading

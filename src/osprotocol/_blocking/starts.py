@@ -5,8 +5,6 @@ default the hook stores the runs at once. The Django app replaces it (see `djang
 join the caller's transaction or wait for its commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any

@@ -4,8 +4,6 @@ That function, `ask`, typically prompts a person and sends the answer. The reque
 the run waits for. A request gets a new *revision* when it is asked again, for example after an invalid answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field

@@ -11,8 +11,6 @@ The *depth* of a run is its number of ancestors, and its *key* is its number in 
 Lists are newest first by default, and a list's cursor is a key as text: the list continues with the lower keys.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

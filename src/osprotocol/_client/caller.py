@@ -5,8 +5,6 @@ as a database connection, must be used in the caller's thread. `_blocking/call.p
 `current_caller`; `_postgres/caller/kinds.py` and `_blocking/handles.py` use it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextvars import ContextVar

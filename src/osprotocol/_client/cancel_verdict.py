@@ -4,8 +4,6 @@ The callback runs on a worker, so the cancel command only requests its decision.
 run's updates for the outcome.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from osprotocol._foundation import limits

@@ -7,8 +7,6 @@ The module also has process-wide variables that other layers assign. Most are fo
 worker that executes steps with ``process=True`` (`_runtime/processes/child.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading

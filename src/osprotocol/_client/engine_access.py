@@ -1,7 +1,5 @@
 """The engine behind a client, for the package's own entry points: the terminal, the server and the test tools."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:

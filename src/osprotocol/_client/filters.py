@@ -1,7 +1,5 @@
 """Convert the filter arguments that users write, as for `Client.runs`, to the `Filter` that an engine takes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any

@@ -5,8 +5,6 @@ engine checks an answer only against the request's JSON Schema. The Python type 
 in which case a new request is opened that names the problem.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager

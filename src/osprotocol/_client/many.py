@@ -8,8 +8,6 @@ For example, if the caller's set yields "b" before "a", then "a" gets the first 
 gets the id of "b" first. Inputs that are not a set keep their order throughout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Protocol, TypeVar
 

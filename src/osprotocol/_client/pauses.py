@@ -1,7 +1,5 @@
 """Pauses or resumes a whole queue or workflow. The client and the CLI share this validation."""
 
-from __future__ import annotations
-
 from osprotocol._foundation import limits
 from osprotocol.engine import Engine
 from osprotocol.errors import InvalidOptionError

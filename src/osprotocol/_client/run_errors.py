@@ -1,7 +1,5 @@
 """Builds the exception that a client raises for a run that failed or was cancelled, from the run's stored error."""
 
-from __future__ import annotations
-
 from osprotocol._text.excerpts import items_in
 from osprotocol.errors import RecordedTraceback, RunCancelledError, RunFailedError, RunTimedOutError
 from osprotocol.protocol.run import RunStatus

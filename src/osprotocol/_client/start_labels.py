@@ -4,8 +4,6 @@ There are two sources: the inherited labels of the run whose workflow code, step
 `@on_start` hooks, which typically read context variables such as the current tenant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextvars import ContextVar
 from dataclasses import replace

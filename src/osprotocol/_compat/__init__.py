@@ -15,8 +15,6 @@ Every layer has old forms, so this module is below them all. It cannot import th
 by name with `_find`, and its types are `Any`. The old forms are independent of each other: read only the one you need.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import functools

@@ -12,8 +12,6 @@ attempt:
 When you rename a member of a part, update its path here and keep the old name before the ``=``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import attrgetter
 from typing import Any

@@ -5,8 +5,6 @@ When you move or rename a released one, add an entry here, so that old imports k
 ``osprotocol``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 MODULES: Final = {

@@ -9,8 +9,6 @@ For ``def send(to, *files, retries=3)``, ``send("ann", "a.txt")`` is stored with
 ``files=["a.txt"]`` and ``retries=3``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from datetime import date, time

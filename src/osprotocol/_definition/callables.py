@@ -4,8 +4,6 @@ These helpers tell how to call a step (`is_async`), how a replay can recognize i
 whether another process can import it (`why_not_importable`). `StepMethod` makes a step work as a method.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable

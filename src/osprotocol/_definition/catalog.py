@@ -1,7 +1,5 @@
 """`Catalog`: the workflows that an engine can start."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

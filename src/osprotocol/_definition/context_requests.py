@@ -3,8 +3,6 @@
 This file holds their public signatures and docstrings. `_runtime/operations/context.py` implements them.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from datetime import timedelta

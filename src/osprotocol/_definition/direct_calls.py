@@ -6,8 +6,6 @@ charge(order))``. The function runs, but its options, such as ``retry=`` and ``l
 lambda, which makes such a call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from contextlib import suppress
 from contextvars import ContextVar

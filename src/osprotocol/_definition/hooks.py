@@ -4,8 +4,6 @@ This module only validates and registers the hooks, for the whole process. A hoo
 so that a module that is imported again replaces its own hooks instead of adding duplicates.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Container, Mapping
 from traceback import walk_stack

@@ -3,8 +3,6 @@
 The references are weak, so a step that nothing else refers to drops out.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Protocol

@@ -3,8 +3,6 @@
 This module only validates and registers lifespans. `_engine/worker/lifespans.py` enters and exits them.
 """
 
-from __future__ import annotations
-
 import inspect
 import logging
 from collections.abc import Callable

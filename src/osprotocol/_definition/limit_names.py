@@ -4,8 +4,6 @@ Limits with the same name share their capacity. But runs and steps are counted s
 admit more work than it seems to. Either kind can be defined first, so there is a check for each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 

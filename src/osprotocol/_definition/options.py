@@ -12,8 +12,6 @@ Each decorator has its entry point: `step_options`, `workflow_settings` and `tas
 ``with_options`` uses `run_options`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta

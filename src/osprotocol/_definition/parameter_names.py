@@ -3,8 +3,6 @@
 Unlike `inspect.Signature.bind`, this never rejects a call and applies no defaults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

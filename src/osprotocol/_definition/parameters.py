@@ -20,8 +20,6 @@ A *loss* is a part of an argument that does not survive serialization. *Type met
 value (`_values/type_metadata.py`). `call_parameters.py` has the subclass for tasks.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from copy import copy

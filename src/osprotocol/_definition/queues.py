@@ -4,8 +4,6 @@ Each run is in the queue that its workflow or its start names, and a worker exec
 has chosen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any
 

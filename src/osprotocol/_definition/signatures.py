@@ -8,8 +8,6 @@ Throughout, `what` names the result in error messages. `is_task_kept` is None ex
 False if the task has ``keep=0``.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from contextlib import suppress

@@ -8,8 +8,6 @@ Throughout, `kinds` are the classes into which decorators turn functions, such a
 counts as an import of the module that defines it, as a function or class does.
 """
 
-from __future__ import annotations
-
 import hashlib
 import inspect
 import os

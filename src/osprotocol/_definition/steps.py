@@ -4,8 +4,6 @@
 that it returns. `Step` is the type of that function.
 """
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Awaitable, Callable

@@ -7,8 +7,6 @@ executes the step, and repeats some of the checks once it has a real session or 
 Throughout, `step` is the step's name, for error messages.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable

@@ -5,8 +5,6 @@ backend. SQLite and PostgreSQL each have a subclass. A deterministic simulation 
 real engine while it controls the disk and the threads.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from importlib import import_module

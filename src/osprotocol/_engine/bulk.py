@@ -9,8 +9,6 @@ cancel of a run with a ``before_cancel`` callback is at first only requested (``
 then allows or vetoes it, which is the *verdict*.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_right
 from collections import deque

@@ -16,8 +16,6 @@ A callback is either *declared* by a workflow or *passed* to the start of one ru
 takes over, which may lack the last commits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterable

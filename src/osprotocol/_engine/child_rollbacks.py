@@ -4,8 +4,6 @@ The worker of a script or of `osp run` stops when its own run ends. A child run 
 executing its undos. Without this wait, that rollback would stay unfinished until another worker starts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from functools import partial

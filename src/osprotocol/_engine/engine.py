@@ -6,8 +6,6 @@ passes on what was committed. Each commit runs the queued functions, then `_befo
 `_on_commit`. A *listener* is a function that receives the updates of one run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

@@ -5,8 +5,6 @@ that the program drops is freed and unregistered without an explicit call. `Chan
 the updates.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any

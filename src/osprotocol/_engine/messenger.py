@@ -12,8 +12,6 @@ Sending also wakes parked runs that need newer code to read the message (`runs/n
 `_store/messages.py` stores messages, and `_store/message_scope.py` decides which are old.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -13,8 +13,6 @@ reason must have only one:
 - `Prune.remaining` queries the store for "unfinished", "child" and "newer".
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime

@@ -4,8 +4,6 @@ Each check is a synced write, and probes can be frequent. So the result is cache
 long counts as a problem.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

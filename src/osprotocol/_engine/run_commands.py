@@ -5,8 +5,6 @@ errors that name a request which was already decided, or the run that has replac
 for many runs at once.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._engine.runs import answer_checks

@@ -5,8 +5,6 @@ transaction: it determines who acts, and afterward sets the timer for the next *
 starts a run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime
 from functools import partial

@@ -13,8 +13,6 @@
 handles all `STOP_SIGNALS` for the command `osp`. Any other handler is the *program's*.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

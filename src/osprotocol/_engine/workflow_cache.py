@@ -5,8 +5,6 @@ them each time would make each run slower the more workflows there are. They can
 because an import can define more workflows at any time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, TypeVar
 

@@ -8,8 +8,6 @@ other processes share the database. `frozen_time.py` translates between the real
 sees. The two libraries are looked up in `sys.modules`, never imported.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

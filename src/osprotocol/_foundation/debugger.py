@@ -6,8 +6,6 @@ nothing, because it may belong to coverage, or to an attached debugger that lets
 that is not listed here counts as ordinary elapsed time.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from math import inf

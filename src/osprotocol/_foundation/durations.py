@@ -1,7 +1,5 @@
 """Parses durations as people type them: ``2H``, ``5min``, ``1h 30m``, ``1.5 days``, ``1w``, ``PT2H``."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

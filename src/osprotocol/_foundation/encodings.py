@@ -5,8 +5,6 @@ any text, not only JSON: by the mark, or else by the zero bytes in the first cha
 name of the option or input, for error messages.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

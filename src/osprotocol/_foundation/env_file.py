@@ -7,8 +7,6 @@ A *statement* is python-dotenv's `Binding`: an assignment, a name without a valu
 parsed.
 """
 
-from __future__ import annotations
-
 import io
 import logging
 import os

@@ -6,8 +6,6 @@ the `osp` command (`cli/__init__.py`), and after a SIGTERM that the program does
 worker registers what has to happen at the exit in `_engine/worker/shutdown.py`.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

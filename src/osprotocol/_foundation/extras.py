@@ -1,7 +1,5 @@
 """Checks that an extra (a set of optional dependencies) is installed, so that an error can say what to install."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from importlib.util import find_spec
 

@@ -14,8 +14,6 @@ returns None if its case does not apply. The "real" in `real_instant` and `real_
 even if that is virtual.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Clock, SystemClock, from_datetime, frozen_now, to_datetime

@@ -5,8 +5,6 @@ same values in every release, because a replay computes them again. Apart from `
 operating system's randomness.
 """
 
-from __future__ import annotations
-
 import hashlib
 import random
 import re

@@ -5,8 +5,6 @@ them as visible marks, and names are compared without them. The list consists of
 the categories Cc, Cf, Cs, Zl and Zp, the blank Braille pattern, and the specials that have no glyph.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

@@ -7,8 +7,6 @@ the limit applies to. A new limit also needs an entry in `tests/protocol/limit_s
 what happens beyond it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 NAME_CHARACTERS: Final = 128

@@ -7,8 +7,6 @@ loggers are enabled, and the one that sorts last enables those again. A logger t
 disabled.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ machine; use it where the answer decides a result. `is_installed` goes by the fi
 deployments, so it is only a hint.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

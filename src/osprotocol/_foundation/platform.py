@@ -4,8 +4,6 @@
 only other platform-specific code is that which locks and watches a database file.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

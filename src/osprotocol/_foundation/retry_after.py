@@ -3,8 +3,6 @@
 Delays are in microseconds, and `now` is in microseconds since 1970.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -13,8 +13,6 @@ the standard streams to observe each record:
 Each patch takes the function that it replaces as its first argument, `original`; see `_wrap`.
 """
 
-from __future__ import annotations
-
 import functools
 import logging
 import os

@@ -1,7 +1,5 @@
 """Starts and cancels asyncio tasks, and awaits code with other context variables without creating a task."""
 
-from __future__ import annotations
-
 import asyncio
 import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator

@@ -5,8 +5,6 @@ a SQLite file (`path_of`). Almost any text is a valid path, so `path_of` rejects
 empty database with a strange name. No error here quotes a URL, because any part of a malformed one may be a password.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -4,8 +4,6 @@ The checks keep the token secret: a URL may not hold credentials, and plain HTTP
 ``OSP_ALLOW_HTTP=1`` is set.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ parsing would drop. So bodies are spliced together from text, and user values ar
 `request_id`, a *request* is instead a run's question to a person.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from datetime import datetime

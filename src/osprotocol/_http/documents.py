@@ -4,8 +4,6 @@ The other server is not trusted, so the response is limited in time and size, an
 `HttpEngine` does not use this module.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from functools import cache

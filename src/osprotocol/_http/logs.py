@@ -4,8 +4,6 @@
 responses and on the live stream, and answers from here.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable
 

@@ -4,8 +4,6 @@
 have cursors and so can be resumed. Each call opens its own connection. The server's side is in `server/streaming/`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from urllib.parse import quote

@@ -5,8 +5,6 @@ names its class, and its ``facts``, which are the arguments of its constructor. 
 whatever does not fit becomes a plain `EngineError` with the server's message.
 """
 
-from __future__ import annotations
-
 from inspect import Parameter, signature
 from typing import Any
 

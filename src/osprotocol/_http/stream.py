@@ -4,8 +4,6 @@
 listens, and reconnects with backoff, resuming after the last event. The server's side is in `server/streaming/`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -4,8 +4,6 @@ The server may be newer than this client, so unknown fields are ignored. A respo
 `EngineError`, not as a bare `KeyError` or the like.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy

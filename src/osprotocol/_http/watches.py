@@ -8,8 +8,6 @@ the events that arrived before it was sent.
 arrive between the read and `add`, so the newest event numbers of unwatched runs are remembered too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import weakref

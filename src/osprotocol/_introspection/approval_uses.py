@@ -14,8 +14,6 @@ there. The instruction at that place is the result's *consumer*: ``POP_TOP`` dro
 *offset* is the position of an instruction in the bytecode.
 """
 
-from __future__ import annotations
-
 import dis
 from collections.abc import Sequence
 from enum import Enum, auto

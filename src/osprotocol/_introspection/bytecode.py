@@ -5,8 +5,6 @@ An *offset* is the position of an instruction in the bytecode, as in a frame's `
 This module makes no guesses itself. The other modules of the folder use it for theirs, which README.md lists.
 """
 
-from __future__ import annotations
-
 import dis
 from collections.abc import Container, Iterator
 from functools import lru_cache

@@ -3,8 +3,6 @@
 README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
-from __future__ import annotations
-
 import sys
 from types import CodeType
 from typing import TypeAlias

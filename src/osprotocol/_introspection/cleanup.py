@@ -18,8 +18,6 @@ Most questions compare lines, not offsets. The compiler copies a `finally` block
 statement, and only the copy for exceptions is in the exception table. All copies have the same lines.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

@@ -14,8 +14,6 @@ being stopped first gets the result of its running step, or gets the cancel at o
 so a change of the answers needs a switch that keeps the old ones for old journals, like `by_spelling` there.
 """
 
-from __future__ import annotations
-
 import dis
 import inspect
 from collections.abc import Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ A failed step may hold a lock that its retry needs. A stopped branch may hold op
 would be reported as a missing ``await`` if they were freed later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from traceback import walk_tb

@@ -6,8 +6,6 @@ A *foreign await* is an await in workflow code of anything but a context operati
 README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator
 from types import CoroutineType, FrameType, GeneratorType

@@ -14,8 +14,6 @@ line is *guarded*. An exception from ``b()`` jumps straight to the protector: th
 README.md in this folder lists the guesses that rely on these handlers, and what happens if they are wrong.
 """
 
-from __future__ import annotations
-
 import dis
 from collections.abc import Iterator, Sequence
 from functools import lru_cache

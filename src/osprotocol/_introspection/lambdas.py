@@ -8,8 +8,6 @@ A description has two parts. Other *words* make a lambda another step, which doe
 alone proves nothing. For ``lambda x: pay(x, 5)``, the words are ``pay`` and ``5``.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 from collections.abc import Callable

@@ -23,8 +23,6 @@ README.md in this folder has the details, and `tests/introspection/test_referenc
 known error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 Only `is_user_frame` is a guess here; README.md in this folder says what happens if it is wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from traceback import walk_tb
 from types import FunctionType, TracebackType

@@ -5,8 +5,6 @@ The libraries that the user calls count as the user's code here. `_foundation/pa
 README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import os

@@ -12,8 +12,6 @@ downtime (20, 50) becomes (0, 20) and (50, 100), and `active_us` falls by 30. Cu
 changes nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TypeAlias
 

@@ -5,8 +5,6 @@ A call is stored like any message, with `SUFFIX` after its name. Its answer is J
 in `_engine/messenger.py`, and the workflow's code gives it in `_runtime/operations/conversation.py`.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from osprotocol._values.large import has_head, with_last_field

@@ -10,8 +10,6 @@ next chapter, and *reused* if the code asks the same question there. `decide` ca
 The events of the last two store `ask_digest`, the fingerprint by which the same question is recognized.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle.commands import CarryOver, ContinueWith, ReuseRequest
 from osprotocol._lifecycle.open_request import request_event_data
 from osprotocol._lifecycle.state import RequestState

@@ -8,8 +8,6 @@ It is either an *attention request*, which asks an operator about a problem, or 
 the code or asks for more budget. A gate also pauses the run's descendants.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._foundation import limits

@@ -16,8 +16,6 @@ These field names mean the same in every command. Instants are microseconds sinc
 run's code. A *slot* is the right to execute under a concurrency or rate limit.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.eligibility import Eligibility

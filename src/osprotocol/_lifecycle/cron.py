@@ -8,8 +8,6 @@ around before a schedule is saved. `oversized_step` words the warning about a co
 rules.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -9,8 +9,6 @@ code; `voter_slot_of` in `eligibility.py` applies the list. Names are compared b
 for all names of one person, such as a user name and an address.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle.close_request import escalate_if_due
 from osprotocol._lifecycle.commands import Delegate, Reassign
 from osprotocol._lifecycle.eligibility import (

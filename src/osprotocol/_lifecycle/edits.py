@@ -11,8 +11,6 @@ functions have only the stored request: for a vote, `votes.py` calls `without_st
 `with_edit` if the payload differs. The keyword `FROM_TYPE` marks a stored schema that was made from a type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

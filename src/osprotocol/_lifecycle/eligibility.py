@@ -19,8 +19,6 @@ So the approvers can list one person under two names. That person has one slot, 
 names.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from enum import Enum

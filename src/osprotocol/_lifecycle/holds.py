@@ -9,8 +9,6 @@ A run's pause or gate reaches its descendants as a stored pause, so each run's o
 queues and workflows change no run, so the caller looks them up for the run and its ancestors (`_store/pauses.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Literal
 

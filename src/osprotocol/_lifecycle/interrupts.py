@@ -5,8 +5,6 @@ if it accepts any value or a boolean. The functions take a stored `RequestState`
 and the clients apply the same rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TypeVar
 

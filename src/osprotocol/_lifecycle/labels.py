@@ -13,8 +13,6 @@ No other Python code knows these names, but some SQL has to:
 - The text search, ``mentions`` in each store's `Dialect`, skips the inherited names, and uses `searchable_name`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Final

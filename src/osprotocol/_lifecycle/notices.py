@@ -9,8 +9,6 @@ two forms: `PLAIN_VETO`, and the longer text of `veto_after_rejection`. `_store/
 vetoes.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

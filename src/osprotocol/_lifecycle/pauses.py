@@ -9,8 +9,6 @@ the parent resumes.
 it on. In a person's command, the store sets the field `gate_above` to the result of the function of that name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from osprotocol._lifecycle.commands import Pause, Resume

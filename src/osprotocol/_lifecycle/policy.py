@@ -5,8 +5,6 @@ also has what the run has spent and who started it. The ``with_`` functions take
 computes the delay before a retry.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ So the numbers alternate between operations and branches, and ``3.2`` is the *pr
 Replay and the planning of retries use these functions to work out which operations came before or after which.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 

@@ -8,8 +8,6 @@ the attempt that asks, and the `position` of the call. A gate has None for the l
 commands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

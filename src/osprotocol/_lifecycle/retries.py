@@ -13,8 +13,6 @@ therefore valid only while ``epoch`` equals the run's epoch, and each claim by a
 `retrying_after_claim`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ earlier releases reject keys that they do not know, so they cannot read a reques
 `_REASSIGNED` for a way around that. `eligibility.py` applies the rules.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Any, NamedTuple
 

@@ -8,8 +8,6 @@ idempotency keys, requests and random values.
 `_runtime/operations/sagas/` executes the blocks. Below, a name such as ``branch`` is a field of the event's data.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal, TypeAlias
 
 SAGA: Final = "saga"

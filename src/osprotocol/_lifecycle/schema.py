@@ -15,8 +15,6 @@ A *part* of a value is any item or field at any depth, or the value itself. The 
 ``pattern``.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from itertools import accumulate, islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

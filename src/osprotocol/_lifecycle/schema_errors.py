@@ -9,8 +9,6 @@ convert to an `int`. Others may come from a *cut*: of a large value, `schema.py`
 long lists and objects are cut to their first items.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Iterable, Iterator
 from enum import Enum

@@ -5,8 +5,6 @@ A date or a UUID that pydantic would not read is thus rejected when it is submit
 implements.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any, Final
 

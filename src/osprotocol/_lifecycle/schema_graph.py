@@ -9,8 +9,6 @@ loose check accepts it unchecked.
 `moved_to` uses the same walk to embed one schema in another, for `agents/consent.py`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from copy import deepcopy

@@ -5,8 +5,6 @@ backtracking, such as lookaheads, are matched with a limit on the steps, and onl
 replaces each ``pattern`` with the custom keyword for its case, `LINEAR_PATTERN` or `BACKTRACKING_PATTERN`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, Final

@@ -5,8 +5,6 @@ the resulting errors into `CorruptDatabaseError`. Callers can then fall back on 
 that one bad row does not break a whole list.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, cast
 

@@ -10,8 +10,6 @@ A policy, which is stored as JSON in `RunState.policy`, counts money in billiont
 dollar), so that sums are exact. Events, `Account` and `ExhaustedBudget` use dollars.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 from typing import Any, Final, NamedTuple

@@ -8,8 +8,6 @@ two kinds of queue: that of its concurrency or rate limit (`line`), and that of 
 The *source* of a retry or fork is the run from which it was made.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from operator import itemgetter

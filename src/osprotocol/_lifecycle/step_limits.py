@@ -6,8 +6,6 @@ customer's id, and then has one queue for each value of it. (Other keys here are
 handlers that journal a wait and its end.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal, NamedTuple
 
 from osprotocol._foundation.clock import to_iso

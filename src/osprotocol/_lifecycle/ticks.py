@@ -6,8 +6,6 @@ seconds. The library `cronsim` evaluates cron fields. Instants are microseconds 
 `check_rule` turns what a user wrote into a `Rule`. `schedules.py` asks that `Rule` which ticks have passed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import cache, lru_cache

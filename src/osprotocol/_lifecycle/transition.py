@@ -16,8 +16,6 @@ worker may claim the run (`ready_at`) and its next timer (`due_at`), so that the
 - `attempt` is 0 until the first claim.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

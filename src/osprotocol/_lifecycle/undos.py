@@ -9,8 +9,6 @@ is the branch ``3.2``. A retry uses ``3.3`` and ``3.4``. So for ``3.2.1``, `_bra
 returns ``3``. `saga_records.py` describes the events.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any, Final, NamedTuple

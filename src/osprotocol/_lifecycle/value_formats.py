@@ -5,8 +5,6 @@ that metadata, and would then load a different value. `formats.py` explains how 
 `STABLE_REPLAY` excludes the releases up to 0.2.0, and `SAFE_RECOVERY` also 0.3.0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache

@@ -4,8 +4,6 @@ The engine opens its store through a `Backend`, whose methods were designed for 
 the file arguments and uses the address of a server instead. `connect.py` creates it for a ``postgresql://`` URL.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from osprotocol._engine.backend import Backend

@@ -5,8 +5,6 @@ offset from the local clock (`changes/heartbeat.py`). A correction may move the 
 microseconds.
 """
 
-from __future__ import annotations
-
 from osprotocol._foundation.clock import SystemClock
 
 

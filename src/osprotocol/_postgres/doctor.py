@@ -8,8 +8,6 @@ migrate the schema. Nothing in the database is changed.
 message.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Iterator
 

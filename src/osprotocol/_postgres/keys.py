@@ -4,8 +4,6 @@ A commit is decided before anything is sent, so it needs its keys in advance. A 
 id: the high bits count microseconds, and the low 10 bits identify the process.
 """
 
-from __future__ import annotations
-
 import threading
 from typing import Final
 

@@ -12,8 +12,6 @@ lane usually have the same options, so the worker can skip the search:
 A wrong prediction costs one round trip, after which the worker searches as usual.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from osprotocol._lifecycle.commands import Start

@@ -18,8 +18,6 @@ The base class `Follower` (`changes/follower.py`) reads what other processes hav
 and keeps only one connection.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable

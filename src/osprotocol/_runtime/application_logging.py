@@ -5,8 +5,6 @@ that level would also enable the lines of libraries, and of code outside runs. I
 (`_engine/worker/log_capture.py`) and step processes wrap `Logger.isEnabledFor` with `wrap_is_enabled_for`.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Callable

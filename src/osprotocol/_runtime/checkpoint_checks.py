@@ -8,8 +8,6 @@ Both call `check_may_use_checkpoint` before they read or save. To save, they the
 either store the result of `dump_checkpoint` or raise `stopped_try_error`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import operator

@@ -15,8 +15,6 @@ For example, a step changes three attributes of `deps.client`. The changes of `a
 removed, and that of `request_count` stays.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

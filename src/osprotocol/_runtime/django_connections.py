@@ -10,8 +10,6 @@ the async ORM, and `pools` closes Django's connection pools when they are idle.
 Nothing here imports Django unless the program already has.
 """
 
-from __future__ import annotations
-
 import contextvars
 import logging
 import os

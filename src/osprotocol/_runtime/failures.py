@@ -9,8 +9,6 @@ A `RecordedTraceback` is the cause of the error that a workflow gets for a faile
 traceback that was stored with that failure.
 """
 
-from __future__ import annotations
-
 import re
 import traceback
 from collections.abc import Callable, Sequence

@@ -11,8 +11,6 @@ text. That module also adds the cause to `failed_steps`, which leads back to wha
 A *stand-in* is an exception of a new class that only has the name of the original's class.
 """
 
-from __future__ import annotations
-
 import re
 import traceback
 from collections.abc import Iterator

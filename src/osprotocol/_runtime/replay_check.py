@@ -13,8 +13,6 @@ The code *claims* a record by making the call that it belongs to; this is unrela
 looks like an edited call, for which a person could *accept* the old record.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Hashable
 from typing import Any, NamedTuple

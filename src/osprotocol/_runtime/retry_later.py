@@ -5,8 +5,6 @@ retried instead, and that retry should honor the delay too. Steps and child runs
 attempt's `RequestedDelays`, and `_engine/worker/completer.py` calls `longest_ms` when the run fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

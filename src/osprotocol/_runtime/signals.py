@@ -4,8 +4,6 @@ Those that pass through workflow code derive from `BaseException`, so that ``exc
 They are unrelated to the signals of the operating system.
 """
 
-from __future__ import annotations
-
 
 class Unwind(BaseException):
     """Unwinds a run's code so that it leaves this worker's memory, for example when the run is parked."""

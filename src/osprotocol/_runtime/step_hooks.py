@@ -7,8 +7,6 @@ the hooks. The worker wraps the step's function in it with `with_hooks`, and a s
 This module also has `named_arguments`, which provides `current_step().arguments`.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress

@@ -8,8 +8,6 @@ A prompt may contain the current time, so each subject also has a digest without
 stored, so a change to the patterns here would keep existing records from matching.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from hashlib import sha256

@@ -5,8 +5,6 @@ is imported, and logs a warning about such calls. A program that forgets an adap
 `ctx.host` imports the watchers of the frameworks that are loaded.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from contextvars import Context

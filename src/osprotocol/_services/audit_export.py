@@ -6,8 +6,6 @@ run, so a deleted request is still exported, with its votes only. Secrets are re
 *revision* rises with each edit of its payload.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Container, Sequence
 from datetime import datetime
 from functools import partial

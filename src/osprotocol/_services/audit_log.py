@@ -5,8 +5,6 @@ removed record breaks the chain. The *head* is the number and hash of the newest
 ``(0, "")``.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Collection, Container
 from contextlib import suppress

@@ -4,8 +4,6 @@ Webhooks, notifications, Slack's message sync and pruning each subclass it and i
 it sleeps until a commit happens or until the instant that `work` returned.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable

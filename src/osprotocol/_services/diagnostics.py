@@ -4,8 +4,6 @@ Each method runs a function of the engine on a reader thread. Most of those func
 results, are in `_engine/views/`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import datetime
 

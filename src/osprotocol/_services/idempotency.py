@@ -6,8 +6,6 @@ A client that repeats such a request gets the first response again, and nothing 
 response.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._store.database import Database

@@ -9,8 +9,6 @@ it. No event is missed, because the query ``heads_since`` holds an event back wh
 commit, which is possible on PostgreSQL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 from typing import Final, Generic, NamedTuple, TypeVar
 

@@ -5,8 +5,6 @@
 ``_engine.books`` here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

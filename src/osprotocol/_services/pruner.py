@@ -1,7 +1,5 @@
 """`Pruner`: deletes old runs in the background, for the option ``--keep``. `cli/retention.py` creates it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from typing import Final

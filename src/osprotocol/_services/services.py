@@ -4,8 +4,6 @@ Routes, console pages and terminal commands reach users, tokens, webhooks and th
 the caller's permissions is their job. The background jobs are not part of it; `server/serve.py` starts those.
 """
 
-from __future__ import annotations
-
 from osprotocol._foundation.ids import Ids
 from osprotocol._services.accounts.links import Links
 from osprotocol._services.accounts.open_requests import OpenRequests

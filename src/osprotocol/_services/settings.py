@@ -4,8 +4,6 @@ The table is a general key-value store for small state that has no table of its 
 journal cursor. Each module defines the names of its own settings.
 """
 
-from __future__ import annotations
-
 from osprotocol._store.database import Database
 from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction

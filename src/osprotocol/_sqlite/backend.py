@@ -4,8 +4,6 @@ Opening a store also installs the guard that keeps Python's own `sqlite3` module
 damage it (`sqlite3_guard.py`). `Backend` in `_engine/backend.py` documents the arguments of the methods.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from osprotocol._engine.backend import Backend

@@ -5,8 +5,6 @@ backup instead, which yields the database as of one commit. A backup is written 
 so the target is either complete or absent. Upgrades and the replay check use `copy_into` for their own copies.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from contextlib import AbstractContextManager

@@ -10,8 +10,6 @@ To change the schema, edit ``sql/runs.sql`` or ``sql/books.sql`` (the tables of 
 ``sql/version_N.sql`` with the same change for existing files, and raise `SCHEMA_VERSION` to N.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

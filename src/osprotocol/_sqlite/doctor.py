@@ -4,8 +4,6 @@ They use a connection of their own instead of a store, so they also work on a fi
 version, and they never migrate it. Problems are reported as findings, not raised.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -5,8 +5,6 @@ therefore checks before each write transaction, with ``closely=False``. Other ca
 `membership.py`, check closely through `SqliteStore.check_file`.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from pathlib import Path

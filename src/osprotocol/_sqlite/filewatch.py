@@ -10,8 +10,6 @@ commit by touching the log (`FileLocks.signal_commit`). The second is any write 
 rely on signals alone.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

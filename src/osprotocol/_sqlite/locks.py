@@ -20,8 +20,6 @@ only if the program has no apsw connection of its own to the file. Otherwise a l
 are unused. A forked child closes its copies at once.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import logging

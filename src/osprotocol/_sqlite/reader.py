@@ -5,8 +5,6 @@ are raised as `StoreError`. Each read holds the process's read lock (`FileLocks.
 process can lose SQLite's own locks without noticing.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path

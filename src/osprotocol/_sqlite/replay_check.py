@@ -8,8 +8,6 @@ This module finds the runs and sums up the results. `check_replay` in `_runtime/
 and returns an attempt with the `problem` and the `differences` between code and journal that it has found.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

@@ -7,8 +7,6 @@ with incremental vacuum, and is repeated until none are left.
 A *checkpoint* here is SQLite's: it copies the write-ahead log into the database file.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import Callable

@@ -5,8 +5,6 @@ File locks belong to the process, so neither library excludes the other: both wo
 overwrite what the other reads. A program can safely open the file with apsw instead.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

@@ -14,8 +14,6 @@ commits. Between commits, the event loop calls `poll` for the same changes. `cha
 this process: any run in a worker, and in a *client* (a process without a worker) mainly those that it watches.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import threading

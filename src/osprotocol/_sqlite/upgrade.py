@@ -8,8 +8,6 @@ environment variable ``OSP_UPGRADE_WITHOUT_COPY=1`` skips the copy. The store ca
 write lock, if the file needs an upgrade. So of several processes that open an old file, only one makes a copy.
 """
 
-from __future__ import annotations
-
 import contextlib
 import filecmp
 import logging

@@ -5,8 +5,6 @@ snapshot of an open read, so a forgotten read transaction makes the log grow wit
 call `held_log_bytes` to report that.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -9,8 +9,6 @@ retry, the transaction builds an `AuditRecord` itself. The commit calls `append_
 `first_tampered_record` verifies the log, and `entry_of_row` reads a record for display.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple

@@ -8,8 +8,6 @@ A message is addressed by a `key` and a `name`. This key is not a run's number, 
 that a retry inherits, so that the retry has the same URL.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from urllib.parse import quote

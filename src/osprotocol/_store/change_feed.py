@@ -9,8 +9,6 @@ The store's `change_filter` knows whether anything does (`is_interested`): a wor
 timer (`_poll`) and the watcher (`_on_signal`) both lead to `_deliver`, which reads the changes with `Store.poll`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

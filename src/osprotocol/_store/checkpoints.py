@@ -8,8 +8,6 @@ and not by its run, so a retry of the run finds it too. A parameter `run` is a r
 and decides whether they are still valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

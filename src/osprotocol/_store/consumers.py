@@ -8,8 +8,6 @@ A deleted event would never be delivered. So code that deletes runs or old chapt
 passes the result to `has_unread_events`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple, get_args

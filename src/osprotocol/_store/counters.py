@@ -4,8 +4,6 @@ The store notices commits, deletions and failovers on several threads. It only c
 reacts when it sees that a count has changed.
 """
 
-from __future__ import annotations
-
 
 class StoreCounters:
     """Counters that only grow. Nothing resets them, not even a rollback or a failover.

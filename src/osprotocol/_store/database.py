@@ -11,8 +11,6 @@ runs. This class gives them access to it without exposing the engine. Which meth
     write_later    a change that may be lost
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass

@@ -16,8 +16,6 @@ A name as it was typed has three normal forms, each of which goes further than t
     Eligibility.key(name)  also with an address replaced by the key of its user
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any

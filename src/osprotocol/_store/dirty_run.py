@@ -5,8 +5,6 @@ most once. `Transaction._stage` (`transaction.py`) creates and updates this reco
 an operation is rejected, so a new attribute that changes needs a place in both.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle.state import Event, RunState
 
 

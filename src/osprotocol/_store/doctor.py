@@ -4,8 +4,6 @@ Those modules run the checks of `osp doctor`. A *large value* is a value over 64
 digest of its content, in rows that are numbered from 0 (its *parts*); see `large_values.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from hashlib import sha256

@@ -16,8 +16,6 @@ Normally the worker that stored the parts deletes them (`_runtime/core/pools/par
 `_engine/worker/leftover_parts.py` or `delete_overdue` deletes these *leftovers*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

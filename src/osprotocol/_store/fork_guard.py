@@ -4,8 +4,6 @@ A child inherits the parent's sockets and file descriptors, and using or closing
 connections. So each store creates a guard, and checks it before it touches a connection.
 """
 
-from __future__ import annotations
-
 from osprotocol._foundation.platform import after_any_fork, check_for_fork
 from osprotocol.errors import ForkedProcessError
 

@@ -8,8 +8,6 @@ An *operation* is a unit of work for a transaction, and a *batch* is a list of o
 follows a run.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterable
 from pathlib import Path

@@ -9,8 +9,6 @@ for each of its segments, and is identified by the number of its last part. A `k
 for deleted parts, so that a reader of the stream (`_engine/views/stream.py`) knows that it has missed some.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 

@@ -12,8 +12,6 @@ Each store's transaction calls `write_large_values` when it writes, and `message
 deletes runs or messages calls `release_values_of`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 from osprotocol._lifecycle.state import Event, RequestState

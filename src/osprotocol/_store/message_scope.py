@@ -20,8 +20,6 @@ Terms:
   id of the first, by which the queries find them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Literal, NamedTuple
 

@@ -12,8 +12,6 @@ On PostgreSQL, an operation may first get *dry runs*: calls on a throwaway trans
 After a conflict, the whole batch runs again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 

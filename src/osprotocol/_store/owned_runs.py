@@ -4,8 +4,6 @@ Every step of a run commits a record, and deciding that record needs the run's s
 needs no read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from osprotocol._lifecycle.state import RunState

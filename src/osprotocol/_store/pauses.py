@@ -9,8 +9,6 @@ waiting. `_engine/pausing.py` calls `store_pause`. Each worker's claimer reads t
 confirms it under `CONFIRMED_PAUSES_KEY`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import chain
 from typing import NamedTuple

@@ -5,8 +5,6 @@ The console offers a button, such as Retry, only if the action would succeed. Th
 which keeps a page fast for a run with a long journal or many children. `_engine/runs/previews.py` runs the rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, NoReturn
 

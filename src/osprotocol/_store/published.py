@@ -6,8 +6,6 @@ This *state* is the user's, and has nothing to do with `RunState`. A `key` is a 
 A stored value may be followed by *type metadata*, whose decoded form is its *notes* (`_values/type_metadata.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -10,8 +10,6 @@ hint ``/* indexed */ (predicate)``, so that the planner uses the partial index w
 follow the comment, in parentheses with none nested. To SQLite, the hint is only a comment.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from importlib.resources import files

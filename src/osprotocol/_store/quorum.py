@@ -14,8 +14,6 @@ both. An *escalation* adds approvers after a while. `identity` normalizes a name
 characters. A request's `approvers` and `responses` are JSON, so ``"[]"`` means none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache, cached_property, partial
 from itertools import islice

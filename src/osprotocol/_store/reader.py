@@ -10,8 +10,6 @@ Code normally gets a reader from `ReaderPool` (`reader_pool.py`), which opens a 
 The subclasses are in `_sqlite/reader.py` and `_postgres/reads/`.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager

@@ -9,8 +9,6 @@ one SQL statement that a read will run, as a name with its arguments. A read run
   snapshot and its round trips.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Sequence

@@ -11,8 +11,6 @@ effects. So such a run is *held*: it gets an ``attention`` request, and waits un
    due before the restore.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ Each event is stored with a checksum, so that a damaged journal is reported inst
 transaction calls `checksum` when it writes an event; code that reads a journal calls it again and compares.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Sequence
 from typing import Any, NamedTuple

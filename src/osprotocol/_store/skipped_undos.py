@@ -5,8 +5,6 @@ after a forced cancel, a person must undo the work by hand. A cancel after a sag
 which people may not expect. The `Transaction` that ends the run writes these warnings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from osprotocol._lifecycle.formats import SAGAS

@@ -8,8 +8,6 @@ Inside a read or a transaction, call `note_on_successor` and then `add_note`. `a
 of its own. `note_from_snapshots` is for the command line, which may have no database.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

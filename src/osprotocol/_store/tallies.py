@@ -7,8 +7,6 @@ together are one row of the table ``settings``, which has only names and ids, an
 The code that sees a failure calls `add_tallies`, and `_services/incidents/health_snapshot.py` calls `read_tallies`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 

@@ -8,8 +8,6 @@ The event loop queues jobs with `submit`, and finally calls `close`. Other threa
 doubles as the flag for closing: once it is not `alive`, the stop signal is queued, and a later job would never run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import threading

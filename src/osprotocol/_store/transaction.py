@@ -23,8 +23,6 @@ On PostgreSQL each read is a round trip, so an operation may first get *dry runs
 only discover its reads, which are then fetched together. After a conflict, the whole batch also runs again.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager

@@ -4,8 +4,6 @@ The store reads the commits of other processes on several threads, and does not 
 adds up here how many runs are ready and when the next timer is due, so that the worker knows when to search.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._lifecycle.state import RunState

@@ -4,8 +4,6 @@ A worker writes this as JSON to the column ``workers.capacity`` with each heartb
 its load. The names of the fields are the keys of that JSON.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._values.json import decode_or, encode

@@ -5,8 +5,6 @@ Before a worker claims a run, it must know which queues and workflows are paused
 `_engine/worker/claimer.py` reads them again only when this flag is set.
 """
 
-from __future__ import annotations
-
 
 class WorkerStatusCheck:
     """Says whether the worker must read its status and the pauses again before it claims a run.

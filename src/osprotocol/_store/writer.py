@@ -12,8 +12,6 @@ An operation passes through `put`, `_schedule`, `_flush` (which chooses the thre
 calls its `finished`. `execute` wraps all this for a caller that awaits the result.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -8,8 +8,6 @@ All text from a run goes through `clean`, which escapes control characters so th
 `for_terminal` also masks the passwords in URLs, and `say` prints a line on standard error.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import threading

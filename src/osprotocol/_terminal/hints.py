@@ -4,8 +4,6 @@ For example: ``run X is paused; resume it with: osp resume X``. Each command inc
 database, so the user can paste it into another terminal. This module only returns text; its callers print it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

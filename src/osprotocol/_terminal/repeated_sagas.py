@@ -4,8 +4,6 @@ A retry normally reuses completed steps. The steps of a saga that was rolled bac
 again, and the user should know that.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._client.engine_access import engine_of

@@ -4,8 +4,6 @@ Once steps have been running for a while, the worker reports them in a `STEPS_RU
 The follower of a run passes every event to `RunningSteps.apply`.
 """
 
-from __future__ import annotations
-
 from osprotocol._http.updates import load
 from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, Event, StepRecord
 

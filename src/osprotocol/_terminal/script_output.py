@@ -9,8 +9,6 @@ The caller creates a `ScriptOutput` and enters `opened` before starting the run,
 `hints.py` words the hints, and `display.py` draws the bar.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

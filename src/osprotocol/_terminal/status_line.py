@@ -8,8 +8,6 @@ at any time. So `StatusLine` wraps two methods of the standard streams:
   line stays hidden until the borrowing step ends or, for other code, until `reclaim` is called.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -5,8 +5,6 @@ Text from a run is untrusted: control characters in it could rewrite the screen,
 it prints, but that keeps newlines, so `clean` any value that must stay within one line.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

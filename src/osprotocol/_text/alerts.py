@@ -9,8 +9,6 @@ For example, 500 runs fail alike within a second. Three get a line each, the fir
 later one line says "497 more runs of workflow ... failed". These alerts are unrelated to those of a server's incidents.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Hashable

@@ -6,8 +6,6 @@ a text, ``=1+1`` becomes ``'=1+1``. In a JSON string, where an apostrophe would 
 JSON escape.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -5,8 +5,6 @@ real values, but their texts are taken from redacted copies, so a changed secret
 is the keys and indexes that lead to a part of a JSON value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime

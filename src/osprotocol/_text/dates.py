@@ -6,8 +6,6 @@ a person's locale is their decimal mark (see `numbers.py`). The messages of the 
 All input first goes through `plain_digits`, which makes digits ASCII, collapses whitespace and drops invisible marks.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta

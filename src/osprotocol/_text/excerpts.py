@@ -4,8 +4,6 @@ An *item* is one element of a fan-out such as `ctx.map`. When it fails, a text l
 stored with the error, so that people can see which input was at fault. Callers must redact the values first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final

@@ -7,8 +7,6 @@ facts of each payload. Money is guessed from field names; a wrong guess changes 
 Unless the mark is a point, `for_reader` rewrites those that could be misread, such as ``1.250`` to ``1.25``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import MAX_PREC, Decimal, localcontext

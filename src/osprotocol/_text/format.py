@@ -3,8 +3,6 @@
 The console's `times.js` formats times in the browser by the same rules, so change both together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final

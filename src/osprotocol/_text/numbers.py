@@ -13,8 +13,6 @@ accepted only if the person's mark settles it, and such output is rewritten by `
 Where only an integer is accepted, the ambiguous form means thousands if it has the person's grouping character.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from typing import Final, Literal, NamedTuple

@@ -4,8 +4,6 @@ That word is the run's *activity*, which is more specific than its status. For e
 be ``waiting`` or ``paused``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from datetime import datetime

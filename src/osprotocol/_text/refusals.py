@@ -5,8 +5,6 @@ approve. The CLI, the console and the engine use `sounds_like_no` to warn, or to
 `answer` uses it to choose between a `decision` and a `value`, if a model sends both.
 """
 
-from __future__ import annotations
-
 import re
 
 _REFUSAL = re.compile(

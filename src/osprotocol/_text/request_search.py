@@ -1,7 +1,5 @@
 """Matches requests against the words that a person searches for. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ A retry normally keeps completed steps. But the steps of a saga that has rolled 
 people need to know that. The shared phrases are constants in `errors/_consequences.py`.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol.errors import _consequences

@@ -10,8 +10,6 @@ A run's *attempt* is one execution of the whole workflow, and a *try* one of a s
 votes or answers so far. `name_key` and `identity` normalize people's names for comparison.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import datetime, timedelta

@@ -5,8 +5,6 @@ A template such as ``Refund {order.amount} EUR`` has *fields* that name parts of
 no user code, cannot fail, and masks secrets: a field that the arguments lack stays in the title as it was written.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from inspect import Parameter

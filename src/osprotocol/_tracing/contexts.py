@@ -11,8 +11,6 @@ pass a trace on.
 So a run's *stored* value is one of three: None if it is not traced yet, a cause, or the context of its start span.
 """
 
-from __future__ import annotations
-
 import re
 from contextvars import ContextVar
 

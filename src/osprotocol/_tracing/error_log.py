@@ -8,8 +8,6 @@ All of the library's errors are `OSProtocolError`s. Among them, an `EngineError`
 database, and any other is a *rejection* of what was asked.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import threading

@@ -4,8 +4,6 @@ Tracing is optional, and should cost nothing when unused. So `tracer.py`, which 
 only once the application has set a tracer provider.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

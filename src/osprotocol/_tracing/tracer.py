@@ -9,8 +9,6 @@ A replay executes workflow code again, including any spans that the code creates
 `_UserSpanProcessor` work together to drop those duplicates.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future

@@ -10,8 +10,6 @@ A *document* is a JSON object with the key ``$file`` or ``$link``, which stands 
   `embed_contents`, and the server `extract_contents`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple

@@ -12,8 +12,6 @@ value, and calls its `drain` for each iterator in the value. `drain` works in th
 model, a dataclass or the like. A *column* is a list of values with the same role, such as one field of all items.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ These records are plain data that the engine wrote itself, so a failure to read 
 User values go through `serialization/` instead, and JSON from outside through `parsing.py`.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from functools import wraps

@@ -14,8 +14,6 @@ one. In memory, either form may be *loaded*: it is then a `LoadedRecord`, which 
 metadata* is whitespace that follows a value's JSON (`type_metadata.py`).
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final, NamedTuple, TypeGuard
 

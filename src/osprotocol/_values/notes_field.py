@@ -16,8 +16,6 @@ An entry is made from the text that is sent, so it reveals nothing that the body
 into whitespace, so a sender can do nothing with an entry that it could not do without one.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 import zlib

@@ -4,8 +4,6 @@ It rejects what could not be stored, and what different readers could understand
 path and a message, such as ``("$.amount", "appears twice")``.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from typing import Any

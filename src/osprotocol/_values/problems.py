@@ -5,8 +5,6 @@ A *problem* is a pair of a path and a message, such as ``("$.items[2].price", "i
 that JSON cannot represent. A large value can have thousands of problems, so long lists are shortened.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator, Sequence

@@ -20,8 +20,6 @@ a small JSON Schema that says where the declared secrets are. The *branches* of 
 that may describe it; see `schemas/reader.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from itertools import pairwise

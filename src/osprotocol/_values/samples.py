@@ -6,8 +6,6 @@ are shown. A `Sample` has only the first rows, and so yields the same first erro
 problems are all listed; of more, only the first few and the total.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import islice
 from typing import Any, Final

@@ -17,8 +17,6 @@ never change.
 `split_json` takes a JSON list or object apart without parsing its items, which would drop their metadata.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import zlib

@@ -9,8 +9,6 @@ A *guard* is the user's middleware, hook or guardrail around a call (`_guards.py
 that a call got when it was first made (`_verdicts.py`). *Key* always means idempotency key.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future

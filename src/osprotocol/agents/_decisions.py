@@ -13,8 +13,6 @@ A policy *names* a tool if it has the exact name as a key or, for a function, co
 out, `names` calls the user's function an extra time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
 

@@ -13,8 +13,6 @@ For example, a guard redacts a tool's result by rules from a database. On replay
 the rules have changed. The model still gets the text that was recorded, and not the guard's new answer.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

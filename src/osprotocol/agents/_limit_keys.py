@@ -7,8 +7,6 @@ key function. `_limits.py` calls `key_of_call`. `_BoundArguments` computes the t
 `_call_key_function` picks those that the key function takes.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from inspect import Parameter

@@ -5,8 +5,6 @@ calls something that has another limit. `as_step` in `_hosted.py` prepares each 
 runs the step's body through a `LimitGuard`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn
 

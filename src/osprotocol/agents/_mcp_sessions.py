@@ -5,8 +5,6 @@ skips the tool calls that set up the old one. To notice that, the run stores whi
 Adapters execute each tool through `call_checking_session`, and call `note_finished_call` after the tool's step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple, TypeVar
 

@@ -7,8 +7,6 @@ every call of those tools. Guessing too many tools costs needless approvals; a t
 the other keys.
 """
 
-from __future__ import annotations
-
 import re
 from fnmatch import fnmatchcase
 from functools import lru_cache

@@ -4,8 +4,6 @@ Most providers report only tokens, but a budget may be in dollars. The adapters 
 come from the installed release of the package genai-prices.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from decimal import Decimal
 

@@ -6,8 +6,6 @@ when to send which part. *Readers* are the clients that follow the run's stream.
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, Final, Literal

@@ -14,8 +14,6 @@ sent them, and they discard a group that is sent again. Inside its step, a draft
 `send_final` sends them under a ref, whose position may then be any text, called its *key*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 

@@ -5,8 +5,6 @@ OpenAI's Chat Completions API reports the usage of a stream only if the request 
 with the option and falls back to a request without it. The adapters for LangGraph and the OpenAI Agents SDK use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator
 from typing import TypeVar
 

@@ -15,8 +15,6 @@ a *question* if it is part of asking for an approval, and *set aside* if a retry
 position.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple

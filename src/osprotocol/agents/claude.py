@@ -8,8 +8,6 @@ ends the process. This module has the loop that asks people and then resumes the
 result of one step, including the new entries of the session's files. A `Part` is unrelated to the parts of a stream.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any

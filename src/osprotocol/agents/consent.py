@@ -5,8 +5,6 @@ and `ask`, through `agents/_decisions.py`. `agents/policy.py` finds the rule for
 that rule as the call's *verdict*, so that a replay applies it even if the policy has changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, assert_never

@@ -16,8 +16,6 @@ for a call (`_verdicts.py`). The context variable `allowed_call` holds the call 
 later middleware can be checked before the tool runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextvars import ContextVar
 from dataclasses import replace

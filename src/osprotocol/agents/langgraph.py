@@ -11,8 +11,6 @@ is LangGraph's word for the checkpoints of one conversation.
 `run_graph` validates its options, rewrites the graph, and hosts its inner function `drive`, which calls `finish`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from datetime import timedelta

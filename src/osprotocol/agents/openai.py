@@ -6,8 +6,6 @@ agent's run, an `AgentScope`, through a context variable. This module has the ou
 stops for approvals, decide them, and continue.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace

@@ -6,8 +6,6 @@ than ``*`` can allow a tool. A key is *unreadable* if it uses another system's s
 `agents/_policy_keys.py` guesses which tools such a key is meant for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeAlias

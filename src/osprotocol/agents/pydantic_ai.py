@@ -14,8 +14,6 @@ A streamed response is a *draft*, since a hook may still change it. It stays in 
 extracts that message from a response. `send_results` streams only the tool results that have not been sent yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any

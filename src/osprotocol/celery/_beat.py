@@ -14,8 +14,6 @@ coordinate only through the sender's runs, which form a chain:
    one run starts. It has the labels `_WAIT_LABEL` and `_LAST_DUE_LABEL`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

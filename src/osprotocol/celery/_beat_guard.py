@@ -13,8 +13,6 @@ the entry over, by pausing the workers' schedule.
 only for an entry with a *rule*, that is, if `rule_of` can write the timing as a cron expression or an interval.
 """
 
-from __future__ import annotations
-
 import gc
 import logging
 import time

@@ -5,8 +5,6 @@ task (`_tasks.py`) and each periodic task (`_beat.py`). It then polls the databa
 revocations, cancelled runs, and tasks that no worker knows. `cli/celery.py` creates the bridge.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

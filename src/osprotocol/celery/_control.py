@@ -5,8 +5,6 @@ With a broker, Celery broadcasts such a command and each worker replies. Here `_
 polls (see `_bridge.py`).
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from typing import Any

@@ -5,8 +5,6 @@ would still look healthy and keep claiming tasks. So after a short silence the w
 longer one its health probes fail.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

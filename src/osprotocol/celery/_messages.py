@@ -5,8 +5,6 @@ A message becomes a run of the workflow that is named after its task. The run's 
 one handover of a message to Celery's worker.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from functools import lru_cache

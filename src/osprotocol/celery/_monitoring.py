@@ -8,8 +8,6 @@ A worker appears in two forms. `WorkerInfo` is its public listing. `WorkerRecord
 started. `name_for` converts Celery's name of a queue to this library's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cached_property

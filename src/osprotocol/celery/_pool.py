@@ -5,8 +5,6 @@ A task may send further tasks, so its process needs the worker's database URL an
 each repeats the preparation when it starts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

@@ -5,8 +5,6 @@ threads let further steps begin early, so that they share commits, while their m
 slot.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ The two sides exchange JSON lists over a socket pair. This side sends ``[method,
 empty list as a heartbeat. If the child dies, this process exits too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

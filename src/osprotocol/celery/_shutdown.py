@@ -5,8 +5,6 @@ A deploy may send SIGTERM to every process. If a task's subprocess dies first, t
 the worker is stopping too. If so, `_consumer.py` leaves the task to the next worker.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

@@ -20,8 +20,6 @@ An outcome is a dict. Outcomes are stored in the journal, so their keys must not
     number              once the outcome is passed to the next step: which repetition that is, from 1
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import logging

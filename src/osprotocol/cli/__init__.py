@@ -5,8 +5,6 @@ commands themselves are in `commands/`. This module imports very little, so that
 `osp` without a traceback.
 """
 
-from __future__ import annotations
-
 import atexit
 import sys
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Imports create many long-lived objects, which Python's cyclic collector would sc
 at exit. Both functions here rely on `gc.freeze`, which hides all existing objects from later collections.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import threading

@@ -5,8 +5,6 @@ named command, and lets Typer parse and run the command. Commands are imported o
 `overview.py` lists the modules of each. Users see a traceback only with ``OSP_TRACEBACK=1``.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -5,8 +5,6 @@ each Celery task. `commands/workers.py` calls `start_bridge` before it connects,
 worker's queues and threads, and `attach_bridge` once the worker has started.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from pathlib import Path

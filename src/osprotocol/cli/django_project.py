@@ -5,8 +5,6 @@ before it runs a command. A target is a module, file or workflow that a command 
 the app ``osprotocol.django``, that app imports the project's workflows, and commands need no target.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

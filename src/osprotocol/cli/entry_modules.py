@@ -5,8 +5,6 @@ its module is first executed, so `target.py` imports each target (a module or fi
 `import_and_record`. It calls `imported_workflows` if the module has no workflow among its own names.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -4,8 +4,6 @@ The variables must be set before Django is set up, which happens before Typer pa
 the files in advance with `env_files_in`, and runs the command inside `env_files_applied`.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

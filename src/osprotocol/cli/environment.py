@@ -4,8 +4,6 @@ A command opts in with ``@command(..., kind=ConfigurableCommand)``. Each of its 
 ``OSP_PUBLIC_URL`` for ``--public-url``. The command line takes precedence, and an empty variable is ignored.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ A command returns an `ExitCode` or raises an error. `app.py` prints the error as
 the error. Scripts rely on the numbers, so they must not change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from enum import IntEnum

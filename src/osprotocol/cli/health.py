@@ -7,8 +7,6 @@ The HTTP server runs in threads, so that it can report a blocked event loop. It 
 on the loop records the time every second.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

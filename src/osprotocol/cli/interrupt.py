@@ -8,8 +8,6 @@
 - A Ctrl-C after any earlier signal exits immediately.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

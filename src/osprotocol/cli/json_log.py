@@ -5,8 +5,6 @@ warnings and uncaught exceptions. `log_as_json`, which `log_output.py` calls, pa
 `format_record` formats a record and redacts its secrets.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import logging

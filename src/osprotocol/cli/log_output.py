@@ -5,8 +5,6 @@ user's program may have handlers of its own, so the handlers here skip the recor
 (`is_printed`, from `_foundation/root_handler.py`). The option ``--log-format`` is defined here too.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Limits the memory growth of long-lived processes, for `osp worker` and `osp serve`."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 

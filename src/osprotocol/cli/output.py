@@ -5,8 +5,6 @@ Data goes to standard output through the ``write`` functions, and messages for p
 import all their output functions from here, including those re-exported from `_terminal/text.py`, which scripts share.
 """
 
-from __future__ import annotations
-
 import codecs
 import json
 import sys

@@ -4,8 +4,6 @@ Add each new top-level command to `COMMANDS_BY_HEADING`. Besides ordering the he
 the modules of the command that is being run, which keeps startup fast.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from typer.core import TyperGroup

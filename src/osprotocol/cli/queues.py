@@ -4,8 +4,6 @@ A workflow declares a queue, but a single run can be started in another queue. W
 the default queue. A *target* is a command-line argument that names a module or one of its workflows (see `target.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, NamedTuple
 

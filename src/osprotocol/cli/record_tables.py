@@ -7,8 +7,6 @@ The layout must never mislead the approver. Nothing is truncated, and different 
 quoted unless it can only be read as itself, and only a missing field is blank.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import unicodedata

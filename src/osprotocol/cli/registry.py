@@ -6,8 +6,6 @@ wrapper whose signature adds ``--db``, ``--env-file`` and ``--json``. These are 
 where `settings` receives them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect
@@ -226,8 +224,8 @@ def command(
     def decorate(function: F) -> F:
         # Build the signature that Typer sees: its context in place of the session, the filter options in place of a
         # `RunFilter`, and then the shared options. Making all keyword-only allows any order of defaults.
-        declared = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
-        filter_options = inspect.signature(_filter_from_options, eval_str=True).parameters
+        declared = list(inspect.signature(function).parameters.values())[1:]
+        filter_options = inspect.signature(_filter_from_options).parameters
         filter_name = next((parameter.name for parameter in declared if parameter.annotation is RunFilter), None)
         parameters = [inspect.Parameter("context", inspect.Parameter.KEYWORD_ONLY, annotation=typer.Context)]
         for parameter in declared:

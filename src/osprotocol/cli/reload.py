@@ -4,8 +4,6 @@ The original process becomes the *supervisor*, which only watches files. The chi
 command calls `supervise` only if `is_supervised` is false.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -3,8 +3,6 @@
 `read_keep` parses the option, and `pruning` deletes the runs in the background.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import timedelta
 from functools import partial

@@ -4,8 +4,6 @@
 argument. The session's *address* is a SQLite file, a PostgreSQL URL, or the URL of an osprotocol server.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -3,8 +3,6 @@
 A *word* is one command-line argument. Reads are limited in size, and `_foundation/encodings.py` detects the encoding.
 """
 
-from __future__ import annotations
-
 import io
 import sys
 from pathlib import Path

@@ -7,8 +7,6 @@ An `Outline` is a short summary of a run's state. An `EventHead` is a journal ev
 read here to find the id of each child run. A step's *key* is its position, such as ``3.2``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple

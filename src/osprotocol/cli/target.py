@@ -8,8 +8,6 @@ registers its workflows in `known_workflows`, which is global to the process. `d
 Django project that has installed our app, which has then already imported the project's workflows.
 """
 
-from __future__ import annotations
-
 import ast
 import difflib
 import importlib

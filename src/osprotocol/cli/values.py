@@ -16,8 +16,6 @@ messages. `root` is the outermost schema, in which ``$ref`` is resolved.
 to assume, "." or ",". With None, a text that could be read in two ways raises `AmbiguousError`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping, Sequence

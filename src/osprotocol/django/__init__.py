@@ -1,7 +1,5 @@
 """The Django app. Add ``"osprotocol.django"`` to ``INSTALLED_APPS``; `Backend` executes the tasks of `django.tasks`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

@@ -9,8 +9,6 @@ imported anew with it: those that Python has removed from `sys.modules` because 
 that depend on them. They are tracked as a mapping from the module's name to its old globals.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import weakref

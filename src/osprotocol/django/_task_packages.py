@@ -4,8 +4,6 @@ The framework exists twice: as `django.tasks` from Django 6 on, and as the backp
 6 may use both. Each has its own classes and signals, so the backend must use those of each task's own package.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 from typing import Any

@@ -5,8 +5,6 @@ so it holds the start back until the caller's transaction has committed. `testin
 PostgreSQL for the outcome where it can, and otherwise uses `AtomicTransaction`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from django.db import connections

@@ -1,7 +1,5 @@
 """The app's configuration, which connects this library to a Django project when Django starts."""
 
-from __future__ import annotations
-
 import sys
 
 from django.apps import AppConfig

@@ -11,8 +11,6 @@ The framework exists as two *packages*, `django.tasks` and its backport `django_
 signals. `package_of_task` returns the package of a task, and None for any other object.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import sys

@@ -4,8 +4,6 @@ Without this, a test of a view that starts a run would store that run where real
 hook `redirect` in `_blocking/routes.py`, which applies to blocking calls while no client is connected.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

@@ -5,8 +5,6 @@ does that at startup, and registers the check functions with Django's system che
 here; `_runtime/django_connections.py` reads it.
 """
 
-from __future__ import annotations
-
 import difflib
 import os
 from collections.abc import Iterator

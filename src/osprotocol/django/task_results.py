@@ -4,8 +4,6 @@ Results are not stored as such. `backend.py` calls `stored_result` to derive a r
 task executes, it instead updates a `new_result` with the ``mark_*`` functions, in order to pass it to Django's signals.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Sequence
 from datetime import datetime

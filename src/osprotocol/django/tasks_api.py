@@ -4,8 +4,6 @@ That is `django.tasks` from Django 6 on, and the backport django-tasks before. T
 base classes and other names that are needed at import time. `_task_packages.py` handles a project that uses both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib import import_module
 from importlib.util import find_spec

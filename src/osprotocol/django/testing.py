@@ -8,8 +8,6 @@ There are two kinds of ``atomic()`` blocks: the test case's, which Django marks 
 application's. `open_blocks` returns only the application's.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress

@@ -16,8 +16,6 @@ rollback to a savepoint removes the entries whose ids contain that savepoint. An
 signal handler raises, such as `KeyboardInterrupt`. An *alias* is the name of a database in Django's settings.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from bisect import bisect_left

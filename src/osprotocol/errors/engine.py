@@ -4,8 +4,6 @@
 error. The first line of each class's docstring is the title of its HTTP error response.
 """
 
-from __future__ import annotations
-
 from osprotocol.errors.root import OSProtocolError
 
 

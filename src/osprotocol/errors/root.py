@@ -9,8 +9,6 @@ An error's constructor takes *facts*, such as a run id, and not a message. To ad
 - Export it from `errors/__init__.py`, and add it to the tree there.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from osprotocol._foundation import limits

@@ -10,8 +10,6 @@ message to a step, and a replay must then see the same text. `_wording` has the 
 parses, and `_consequences` the warnings about suggested remedies.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -8,8 +8,6 @@ to add an error.
 A *request* in this file is an HTTP request. Errors about a run's requests to people are in `run.py`.
 """
 
-from __future__ import annotations
-
 from osprotocol.errors import _consequences, _wording
 from osprotocol.errors.root import OSProtocolError
 

@@ -1,7 +1,5 @@
 """Converts Python field names to the camelCase names that JSON uses, without importing pydantic."""
 
-from __future__ import annotations
-
 
 def to_camel(name: str) -> str:
     """Return a snake_case name in camelCase: ``delay_ms`` becomes ``delayMs``."""

@@ -8,8 +8,6 @@ Observers are looked up by the approval's `id`. State inside the model would sho
 digests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
 from functools import wraps

@@ -1,7 +1,5 @@
 """The wire model for the pause of a whole queue or workflow, as opposed to the pause of one run."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from osprotocol.protocol._wire import Instant, Wire

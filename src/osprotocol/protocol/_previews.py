@@ -6,8 +6,6 @@ such as `_engine/views/snapshots.py` ask `bytes_to_inline` whether to load it, a
 `with_damage` if it is unreadable.
 """
 
-from __future__ import annotations
-
 from typing import Any, TypeVar
 
 from osprotocol._values.large import MAX_INLINE_BYTES

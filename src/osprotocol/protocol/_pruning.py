@@ -3,8 +3,6 @@
 `_engine/pruning.py` builds the report.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from osprotocol.protocol._wire import Wire

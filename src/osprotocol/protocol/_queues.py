@@ -4,8 +4,6 @@ There is one `QueueHealth` for each pair of a workflow and a queue. The console 
 rules read them. Runs are *unserved* if no running worker can execute them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Literal
 

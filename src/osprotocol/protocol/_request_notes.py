@@ -7,8 +7,6 @@ client: ``"notes": {"interrupt": "true"}``. The server calls `json_with_notes`, 
 Old releases only: their clients ignore ``notes``. Their servers send none, and accept no vote on an interrupt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The wire model for the items that `Execution.stream` yields while it follows a run."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol.protocol._wire import Wire

@@ -9,8 +9,6 @@ These are heuristics. A wrong guess splits one cause into several groups, or mer
 is a digest of the stable text, so a change of the rules changes such ids.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ The same models are what the Python client returns to users. Pydantic copies the
 Schema, and so into the OpenAPI document.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Annotated, Any, ClassVar, Self
 

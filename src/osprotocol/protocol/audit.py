@@ -4,8 +4,6 @@
 `decide` returns.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from osprotocol.protocol._wire import Instant, Wire

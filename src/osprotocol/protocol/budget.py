@@ -5,8 +5,6 @@ and `parts_of` refer to these units, not to the parts that a step streams. In th
 which an error reports the value.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 

@@ -4,8 +4,6 @@ The module also has the models for workflows, workers, the results of bulk opera
 of the history, `key` is an operation's position in the run, such as ``3.2.1``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 

@@ -5,8 +5,6 @@ run to run. For example, ``order 17 not found`` and ``order 18 not found`` are s
 found``. `_varying.py` decides what varies, and `_engine/views/failures.py` builds the reports.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._foundation import limits

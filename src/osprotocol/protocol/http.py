@@ -7,8 +7,6 @@ older server rejects a field that you add to a body; `Me.features` lets a client
 The field `notes` carries the type metadata of the body's values. ``PAGE_SIZE`` is in `_foundation/limits.py`.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from pydantic import Field

@@ -4,8 +4,6 @@ A value over 64 KiB is stored once, under its digest. A *record*, such as the JS
 placeholder with the value's digest, size and a short preview (`_values/large.py`).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._values.json import decode

@@ -5,8 +5,6 @@ A run or try that counts against the concurrency limit holds a *slot*. This modu
 how option classes are validated, and why they have two docstrings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -8,8 +8,6 @@ addresses to and from a form with other names (`outcomes` is ``wants_results``).
 client of an earlier release cannot read a response that has the field.
 """
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from osprotocol._foundation import limits

@@ -8,8 +8,6 @@ A *gate* is a request that was added to a run from outside. An *interrupt* is an
 ``interrupt()`` that also accepts approve and reject.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Protocol, TypeVar
 

@@ -1,7 +1,5 @@
 """The wire model for the state of a schedule, which starts runs at given times. Each such time is a *tick*."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from osprotocol.protocol._wire import Instant, Wire

@@ -3,8 +3,6 @@
 `_lifecycle/snapshot.py` builds a snapshot from the stored `RunState`. Clients and the HTTP API return it.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from pydantic import Field

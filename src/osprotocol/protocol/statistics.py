@@ -3,8 +3,6 @@
 A failed run *continues as another run* if it has been retried or forked.
 """
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from osprotocol.protocol._wire import Instant, Wire

@@ -3,8 +3,6 @@
 A class whose name ends in ``Body`` is what a client sends; the others are responses.
 """
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from osprotocol._foundation import limits

@@ -6,8 +6,6 @@ user's role and the wording. A *voter slot* is the right to give one of a reques
 deputy.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime
 from typing import NamedTuple

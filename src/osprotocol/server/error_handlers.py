@@ -5,8 +5,6 @@ A *problem document* is the JSON that `http/problems.py` builds. The request's p
 handler is typed as Starlette requires, and narrows the exception with an assertion.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from http import HTTPStatus

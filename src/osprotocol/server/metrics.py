@@ -8,8 +8,6 @@ In prometheus_client, a *family* is one metric with all its series, and `add_met
 values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

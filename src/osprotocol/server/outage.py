@@ -5,8 +5,6 @@ such a request is slow, and sends `outage_response` if the probes fail. API requ
 a failover. `error_handlers.py` and `http/middleware.py` also send the responses defined here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

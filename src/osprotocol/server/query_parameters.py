@@ -4,8 +4,6 @@ FastAPI ignores unknown parameters, so a misspelled filter would filter nothing.
 `auth/permissions.py` calls `check_query` for API routes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from fastapi import Request

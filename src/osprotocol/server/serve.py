@@ -5,8 +5,6 @@ starts the background jobs that send webhooks and notifications and receive vote
 first, then the live streams, and then uvicorn.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

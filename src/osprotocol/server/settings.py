@@ -4,8 +4,6 @@
 nothing; `start_checks.py` does that before the server listens.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar

@@ -5,8 +5,6 @@ A *scheme* is a sender's way of signing with a shared secret: Standard Webhooks 
 which always uses Standard Webhooks.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -4,8 +4,6 @@
 are only risky produce warnings, which the caller logs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from importlib.metadata import version

@@ -5,8 +5,6 @@ RequestState`` and receives a `ScopedState` for its request. That state is *scop
 authenticated caller): its engine hides the workflows that the caller may not see, and redacts secrets.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, cast
 

@@ -12,8 +12,6 @@ To *settle* is to wait until the runs rest, which means that each has ended or w
 `blocking.py` creates `Applications`, and `RestingClock` in `_resting.py` does the waiting.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

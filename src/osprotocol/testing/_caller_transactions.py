@@ -7,8 +7,6 @@ other databases, and for tests that run inside a transaction that never commits,
 modules need optional packages, so they are imported on first use.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import ExitStack
 from functools import partial

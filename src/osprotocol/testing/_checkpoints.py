@@ -6,8 +6,6 @@ there, to check that the step continues correctly from its checkpoint. A step *s
 worker later *stores* it in the database.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable

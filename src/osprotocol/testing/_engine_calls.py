@@ -4,8 +4,6 @@
 to wait for running steps. A new method of `Engine` that needs either belongs in `WRITE_METHODS` or `READ_METHODS`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -5,8 +5,6 @@ event loop. `_applications.py` *adopts* it, which means that it switches the cli
 waits for its runs before it copies them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Coroutine

@@ -9,8 +9,6 @@ virtual time, so time also moves without `advance` in two cases:
   (`GuestWaits`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

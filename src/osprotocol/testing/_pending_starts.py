@@ -13,8 +13,6 @@ A start is *dropped* if its transaction cannot be queried, or if its id turns ou
 A `CallerTransaction` is the application's, and a `Transaction` is one of the test's database.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

@@ -13,8 +13,6 @@ fixture's worker *cedes* that guest's queues, which means that it claims no runs
 clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Iterator

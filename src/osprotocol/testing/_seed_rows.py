@@ -8,8 +8,6 @@ A *family* is a run that a fixture created, with its children, the runs that it 
 the tables, ``run`` is a run's key, and ``line`` is the name of a limit's queue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ are microseconds since 1970, and occur both in columns and inside stored JSON. V
 that of ``ctx.now()``, are not changed, because a replay needs them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from datetime import datetime

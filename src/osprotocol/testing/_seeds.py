@@ -9,8 +9,6 @@ The pytest plugin (`pytest_osprotocol`) calls `Seeds.recording` around each set-
 and `Seeds.forget` at teardown. `blocking.py` passes the rows to `insert_seeds`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection, Iterator

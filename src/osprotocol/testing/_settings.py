@@ -1,7 +1,5 @@
 """The settings that a `Verifier` (`verifier.py`) passes to a `Verification` (`verification.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ Each trial executes the same workflow again with other run ids, so a run id cann
 correspond.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

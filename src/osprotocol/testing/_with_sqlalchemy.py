@@ -5,8 +5,6 @@ uses this module if the application's database is not PostgreSQL, or if the test
 commits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any

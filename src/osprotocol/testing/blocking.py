@@ -12,8 +12,6 @@ With Django, a `Lender` lends the test's database connections to steps, and `Tur
 *turn* use them. Steps get turns only inside `Turns.opened`. Without Django, `lender` and `turns` are None.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -4,8 +4,6 @@
 names that appear in the code, and not, for example, those passed to `getattr`.
 """
 
-from __future__ import annotations
-
 import dis
 import itertools
 from functools import lru_cache

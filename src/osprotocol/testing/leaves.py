@@ -12,8 +12,6 @@ becomes::
 Paths and strings appear in the messages of `verify`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, TypeAlias
 

@@ -5,8 +5,6 @@ client runs `People.serve`, which *shows* each open request to the people who ar
 then gives the first matching answer. `verify` uses the same scripts, but plays them itself (`script.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import dataclass

@@ -4,8 +4,6 @@
 the same distinction to recognize the tasks of a test.
 """
 
-from __future__ import annotations
-
 import os
 import sysconfig
 from collections.abc import Callable

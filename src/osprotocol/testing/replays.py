@@ -6,8 +6,6 @@ one. No step executes in a replay, so whatever differs or changes is due to work
 which are strings by path (`leaves.py`). The *probe* is the user's function that returns a run's side effects.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial

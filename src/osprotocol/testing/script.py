@@ -9,8 +9,6 @@ A run that waits for a message has an open request with a `topic`, which is the 
 people have no topic. That key is the *correlation key*, which says which of the waits for a name a message is for.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from collections.abc import Awaitable, Callable, Sequence

@@ -6,8 +6,6 @@ of C functions such as `time.time`, and an audit hook (`sys.addaudithook`) sees 
 Both act only while `running` holds an `OwnCode`, which means a workflow's own code outside its steps.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import random

@@ -5,8 +5,6 @@ the request's prompt, unless a scripted person is about to answer. If another ta
 comes later. `VirtualClient.open` registers `Awaited.add` with the engine, and runs `Awaited.watch` as a task.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Any, cast

@@ -12,8 +12,6 @@ A `Spot` names an operation in a way that holds in every trial: the run's name a
 at a spot, and so the commit at which to crash. A *cut* is a crash right after a step's checkpoint.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

@@ -6,8 +6,6 @@ In a Django test, steps borrow the test's database connections, so that they see
 the client closes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator

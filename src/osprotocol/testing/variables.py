@@ -10,8 +10,6 @@ During the first trial, `watching.py` calls `Variables.add_workflow` and `Variab
 `restore`. Functions are identified by their code objects, or by None if they have none. A *place* is a ``file:line``.
 """
 
-from __future__ import annotations
-
 import builtins
 import inspect
 import operator

@@ -12,8 +12,6 @@ Some leaves vary by themselves: a step may return a new id each time, and thread
 counts only if the trial shows the same value every time that it is repeated, and no straight run ever does.
 """
 
-from __future__ import annotations
-
 import inspect
 import shutil
 from collections.abc import Iterable

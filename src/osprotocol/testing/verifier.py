@@ -4,8 +4,6 @@ This module validates the settings and reports the outcome. `verification.py` do
 many times, and compares each execution with an uninterrupted one.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

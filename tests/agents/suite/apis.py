@@ -1,7 +1,5 @@
 """The wire formats of OpenAI's Responses and Chat Completions and of Anthropic's Messages."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

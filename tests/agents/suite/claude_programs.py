@@ -1,7 +1,5 @@
 """Programs for the features of the Claude Agent SDK. Each starts its command line several times, so they are few."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Programs for the features of LangChain's agents and models, and of Deep Agents."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from datetime import date

@@ -3,8 +3,6 @@
 It reads one `Life` from each line of its input, and writes two lines for it: the id of its process, and its status.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

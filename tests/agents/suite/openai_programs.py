@@ -1,7 +1,5 @@
 """Programs for the features of the OpenAI Agents SDK."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

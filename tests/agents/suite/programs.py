@@ -1,7 +1,5 @@
 """Programs, what they can use, and what a guide says of them."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Awaitable, Callable, Sequence

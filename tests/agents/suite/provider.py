@@ -1,7 +1,5 @@
 """A provider of models on loopback, for the real clients of OpenAI and Anthropic."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import threading

@@ -1,7 +1,5 @@
 """Programs for the features of Pydantic AI."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Runs a program with the framework alone and in a workflow, and compares what the two did."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

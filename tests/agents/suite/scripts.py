@@ -1,7 +1,5 @@
 """What a scripted model sees and says, whichever API it speaks."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field

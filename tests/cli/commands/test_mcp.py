@@ -1,7 +1,5 @@
 """`osp mcp`: a real MCP client on its standard input and output."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Addresses for notifications from the terminal, and channels from the environment."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

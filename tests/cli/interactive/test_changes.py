@@ -1,7 +1,5 @@
 """Changing the payload of an approval with words of the command line."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 import pytest

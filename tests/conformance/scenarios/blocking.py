@@ -1,7 +1,5 @@
 """The harness of the blocking client: each awaited call of a scenario is a blocking call in a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import AsyncIterator, Callable, Generator, Iterator

@@ -1,7 +1,5 @@
 """Budgets: what runs may spend, and the person who is asked at the limit."""
 
-from __future__ import annotations
-
 import asyncio
 
 from osprotocol.context import Context, current_context, current_step

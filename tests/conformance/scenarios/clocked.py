@@ -1,7 +1,5 @@
 """What harnesses share whose clients live in this process: one temporary database, one clock that is set."""
 
-from __future__ import annotations
-
 import contextlib
 import tempfile
 from abc import abstractmethod

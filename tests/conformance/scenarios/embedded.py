@@ -1,7 +1,5 @@
 """The harness of the embedded engine: a temporary database and a clock that is set."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._services.services import Services

@@ -1,7 +1,5 @@
 """`Harness`: what a scenario needs of an engine, and small things that make scenarios short."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import sys

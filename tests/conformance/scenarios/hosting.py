@@ -1,7 +1,5 @@
 """Code such as an agent framework, which makes tasks of its own and uses the context in them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable

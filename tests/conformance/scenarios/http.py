@@ -1,7 +1,5 @@
 """The harness of the engine over HTTP: an embedded engine, a real server around it and a client of that server."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from typing import Any, Self

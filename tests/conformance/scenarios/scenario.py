@@ -1,7 +1,5 @@
 """`Scenario`: one sentence of the contract, and the list of all of them."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What long chains of retries cost, counted in calls of the code that decides and reads, for both engines."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

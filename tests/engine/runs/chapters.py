@@ -1,7 +1,5 @@
 """Checks of what a run of many chapters keeps, for both engines."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import pytest

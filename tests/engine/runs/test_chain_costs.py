@@ -1,7 +1,5 @@
 """A chain of retries costs in proportion to its length, on SQLite."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Chapters of a run: what is kept of earlier ones, and what many of them cost."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import tracemalloc

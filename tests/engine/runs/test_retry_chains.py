@@ -1,7 +1,5 @@
 """What the later retries of a chain inherit."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from datetime import timedelta
 from pathlib import Path

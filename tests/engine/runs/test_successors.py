@@ -1,7 +1,5 @@
 """Deleting a run that continues another, or the one that it came from."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Why runs failed and how many ended when, however many there are."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

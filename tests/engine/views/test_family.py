@@ -1,7 +1,5 @@
 """What a parent run shows of its children."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

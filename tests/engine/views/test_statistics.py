@@ -1,7 +1,5 @@
 """Counts over everything, pages of events, and whether anything can be accepted."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Batches of runs that become ready together, and a check that idle workers share them, for both engines."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import Counter

@@ -1,7 +1,5 @@
 """Steps that wait for other runs under a full limit. Each fact gets a function that connects another worker."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """What whoever runs workers, or awaits a run, is told on the logger `osprotocol`."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

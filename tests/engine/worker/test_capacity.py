@@ -1,7 +1,5 @@
 """A worker holds only the runs that its threads and processes can begin, and says when waiting steps fill it."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """Which limit applies while workers of several versions come and go, and to runs that a release stored."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import importlib.util

@@ -1,7 +1,5 @@
 """Idle workers share the runs that become ready together."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol._engine.worker import fair_share

@@ -1,7 +1,5 @@
 """What the handlers of the `logging` module receive from runs."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import traceback

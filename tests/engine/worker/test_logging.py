@@ -1,7 +1,5 @@
 """The standard `logging` module in a process with several clients: each run's log has its own lines, once."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import logging

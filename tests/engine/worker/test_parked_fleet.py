@@ -1,7 +1,5 @@
 """Many runs that wait for people, over a restart."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Bugs made by hand, each with the test that has to catch it."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.automating import BUGS as _AUTOMATING
 from tests.lab.bugs.checkpoints import BUGS as _CHECKPOINTS
 from tests.lab.bugs.crossings import BUGS as _CROSSINGS

@@ -1,7 +1,5 @@
 """Bugs in what starts and continues runs without people: schedules, limits and messages."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _SCHEDULES, _PLACES, _MESSAGES = "_engine/runs/schedules.py", "_engine/runs/admission.py", "_store/messages.py"

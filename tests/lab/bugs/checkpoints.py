@@ -1,7 +1,5 @@
 """Bugs in the checkpoints and idle timeouts of steps."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _IMPORTS = Node("tests/lab/test_step_checkpoints.py::test_the_rules_hold_for_long_imports")

@@ -1,7 +1,5 @@
 """Bugs that show only where two features meet."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _CROSSINGS = Cases("simulation", 99, 300)

@@ -3,8 +3,6 @@
 Each undoes one fix of the commit that is named beside it.
 """
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Node
 
 _DJANGO_PROJECT = Node("tests/django/test_atomic_and_fixture.py::test_the_suite_of_a_django_project_passes")

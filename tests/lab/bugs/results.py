@@ -1,7 +1,5 @@
 """Bugs with which a run completes with another result or other effects than plain Python."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases
 
 BUGS = (

@@ -1,7 +1,5 @@
 """Bugs in the rules: who may decide what, when it is too late, and how a run ends."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _PEOPLE, _DECIDE, _ENDING = "_lifecycle/votes.py", "_lifecycle/decide.py", "_lifecycle/completion.py"

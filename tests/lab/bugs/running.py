@@ -1,7 +1,5 @@
 """Bugs where code runs: attempts, replay, steps, workers, timers."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _WORKER, _STEPS = "_engine/worker/worker.py", "_runtime/operations/steps/start.py"

@@ -1,7 +1,5 @@
 """Bugs in `ctx.saga`."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _SAGAS = Cases("sagas", 20)

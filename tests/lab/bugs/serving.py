@@ -1,7 +1,5 @@
 """Bugs of the server: who may do what, what leaves it, and what is streamed."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _SECURITY = "tests/server/security/"

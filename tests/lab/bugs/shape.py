@@ -1,7 +1,5 @@
 """What a hand-made bug is, and what has to catch it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Bugs in the limits of steps."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases
 
 BUGS = (

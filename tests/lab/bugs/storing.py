@@ -1,7 +1,5 @@
 """Bugs under everything: commits, the disk, the journal, migrations, the ledger elsewhere."""
 
-from __future__ import annotations
-
 from tests.lab.bugs.shape import Bug, Cases, Node
 
 _STORE, _TRANSACTION = "_sqlite/store.py", "_store/transaction.py"

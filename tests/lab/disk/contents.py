@@ -1,7 +1,5 @@
 """What a database says, read with plain SQL: all of it as one digest, and the facts that callers had been told."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from typing import Any

@@ -4,8 +4,6 @@ Each later write is there, is not, or is torn at sectors of 512 bytes; a new len
 A new, removed or renamed file may have reached its folder or not. Only a sync puts an end to that.
 """
 
-from __future__ import annotations
-
 import shutil
 from bisect import bisect_left
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ It inherits the system's own VFS, so locks, shared memory and the write-ahead lo
 through SQLite (renames, folders and their syncs) is seen where `os` is asked for it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

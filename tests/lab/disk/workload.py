@@ -3,8 +3,6 @@
 Everything follows from a number. Commits are made on the event loop, so that the same number makes the same groups.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import logging

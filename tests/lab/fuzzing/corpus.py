@@ -4,8 +4,6 @@
 step from one line to another that no input made before.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import sys

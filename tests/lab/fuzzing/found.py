@@ -1,7 +1,5 @@
 """Inputs that found something. Kept as they are, for the number of a case means other inputs when seeds change."""
 
-from __future__ import annotations
-
 import json
 
 from tests.lab.fuzzing.target import joined

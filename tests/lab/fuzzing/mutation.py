@@ -1,7 +1,5 @@
 """New inputs from known ones: bytes are flipped, tokens put in, parts copied, values of JSON exchanged for odd ones."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from random import Random

@@ -1,7 +1,5 @@
 """Targets that read what other programs send: answers of a server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

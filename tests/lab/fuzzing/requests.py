@@ -1,7 +1,5 @@
 """The HTTP API as a target: method, path, query, headers and body of a request, in front of the whole application."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`Target`: something that reads bytes from outside, and how one input is given to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Targets that read JSON: text from outside, bodies of the API, stored values of declared types, journal records."""
 
-from __future__ import annotations
-
 import json
 import math
 from contextlib import suppress

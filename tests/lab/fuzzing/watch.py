@@ -1,7 +1,5 @@
 """What an input may not cause: code that is loaded or run, files, sockets, processes, memory and time without end."""
 
-from __future__ import annotations
-
 import encodings.idna
 import encodings.punycode  # noqa: F401 - what a host name may need is loaded before anybody watches
 import resource

@@ -1,7 +1,5 @@
 """Targets that read words: addresses, environment, durations, command-line values, filters, cursors, host names."""
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Callers of a server: they start, vote, answer, pause and cancel, ask again until they are told, and write it down."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

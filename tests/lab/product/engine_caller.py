@@ -1,7 +1,5 @@
 """A program that uses a server through the library: it starts runs and awaits their results over all kills."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

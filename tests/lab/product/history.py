@@ -1,7 +1,5 @@
 """What callers asked for and what they were told: kept outside of the product, to be compared with its file."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Readers of live event streams, over any number of cuts: what they read must be everything, in order."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

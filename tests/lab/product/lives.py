@@ -1,7 +1,5 @@
 """A process of the product, `osp serve` or `osp worker`, from its start to its end."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Measuring a living process from outside, and whether what was measured grows."""
 
-from __future__ import annotations
-
 import math
 import os
 import subprocess

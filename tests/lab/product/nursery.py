@@ -4,8 +4,6 @@ Run as a program it reads one JSON command a line and answers with one: `osp` gi
 child ended. When the harness goes away, however it does, so do the children.
 """
 
-from __future__ import annotations
-
 import importlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Comparing what callers were told, and what really happened, with what the file says."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator

@@ -4,8 +4,6 @@
 nanoseconds (one clock for all processes of a machine), and what the step adds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """A database with people and their tokens, a place for it, and a port that stays the same over lives."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

@@ -1,7 +1,5 @@
 """What really happened in a simulated world: effects, and what callers were told. The engine does not write it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """What happens without people in a simulated world: schedules, runs that stand in line, and messages."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator

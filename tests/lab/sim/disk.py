@@ -4,8 +4,6 @@ What a connection costs most is to prepare its statements, and worlds follow eac
 that is closed is rolled back and kept for the next who opens one.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

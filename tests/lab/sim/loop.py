@@ -1,7 +1,5 @@
 """The event loop of a simulated process: stepped from outside, on virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import math

@@ -1,7 +1,5 @@
 """The machine under a simulated process: a disk that fails when told to, lanes and notices that take their time."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterator

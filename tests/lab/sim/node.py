@@ -1,7 +1,5 @@
 """A simulated process: an event loop, a clock, an engine, and a death."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """The people of a simulated world: they start, answer, pause and cancel runs, try again, and go away."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Workflows that do what their input says: programs made by chance, and what their results have to be."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterator

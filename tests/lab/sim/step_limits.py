@@ -1,7 +1,5 @@
 """Limits on steps: how a world draws them, and a meter that holds what step functions really do against them."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections import defaultdict

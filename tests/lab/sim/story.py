@@ -1,7 +1,5 @@
 """One schedule: a world made by chance, what happens in it, and what has to be true afterwards."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import ExitStack

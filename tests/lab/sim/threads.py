@@ -1,7 +1,5 @@
 """A thread of a simulated process that can sleep in virtual time, and so can notice that it is told to stop."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from queue import SimpleQueue

@@ -1,7 +1,5 @@
 """What is looked at while a simulated world goes on, and what its tables have to say at the end."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from typing import TYPE_CHECKING

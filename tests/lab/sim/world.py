@@ -1,7 +1,5 @@
 """The simulated world: the true time, the processes, the one file, and what goes wrong with them."""
 
-from __future__ import annotations
-
 import gc
 import heapq
 import inspect

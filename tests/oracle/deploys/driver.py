@@ -3,8 +3,6 @@
 If the run stops, the story has a sequel: a person takes every `accept` that is offered.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import logging

@@ -1,7 +1,5 @@
 """What a deploy changes in a program: any edit at all, or one that docs/changing-code.md calls safe."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """What a program does as plain Python, on an event loop with virtual time. It uses nothing of osprotocol."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import itertools

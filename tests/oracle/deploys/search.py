@@ -1,7 +1,5 @@
 """Checks the story of a seed, and makes one that fails as small as it can."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from tests.oracle.deploys.driver import Outcome, outcome_of

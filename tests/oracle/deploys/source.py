@@ -1,7 +1,5 @@
 """Writes a tree as the source of a module, whose workflow is `entry`."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 

@@ -1,7 +1,5 @@
 """A program with an edit and with the times of its deploy and its cancel; how one is generated, and made smaller."""
 
-from __future__ import annotations
-
 import difflib
 import math
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Programs as trees of statements, and their generator. `source` has the code of each kind of statement."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace

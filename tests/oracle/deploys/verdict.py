@@ -1,7 +1,5 @@
 """The property: no effect happens twice and no answer is dropped, or the run asks. Safe edits never ask."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import re

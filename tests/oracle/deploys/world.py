@@ -4,8 +4,6 @@ A label is the number of a statement followed by the counters of its loops, such
 or request, whichever version of the code performs it and whichever reference it draws.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import math

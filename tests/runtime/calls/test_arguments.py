@@ -1,7 +1,5 @@
 """Which calls count as the recorded one, and what is said of those that do not."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

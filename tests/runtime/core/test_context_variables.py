@@ -1,7 +1,5 @@
 """Context variables: runs and callbacks begin with those of the client's opening, and steps keep theirs."""
 
-from __future__ import annotations
-
 import asyncio
 from contextvars import ContextVar
 

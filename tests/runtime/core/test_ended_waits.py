@@ -1,7 +1,5 @@
 """What asyncio does to a wait of a workflow: it is told, and nothing hangs."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

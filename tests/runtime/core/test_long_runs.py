@@ -1,7 +1,5 @@
 """A run whose journal grows towards its limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol import Context, RunStatus, step, testing, workflow

@@ -1,7 +1,5 @@
 """What running steps send, where the conformance suite does not look: bounds, threads, other processes, the store."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncGenerator

@@ -1,7 +1,5 @@
 """`ctx.first` has the same outcome for a worker that comes late as for one that is always there."""
 
-from __future__ import annotations
-
 import random
 from datetime import timedelta
 from pathlib import Path

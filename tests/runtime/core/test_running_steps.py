@@ -1,7 +1,5 @@
 """Steps that execute now, as other processes see them; the conformance suite has what this process sees."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The stream of a run, where the conformance suite does not look: limits, compaction, deletion."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from pathlib import Path

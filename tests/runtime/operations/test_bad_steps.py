@@ -1,7 +1,5 @@
 """Steps that do to their process what steps should not: fork it, hold its event loop, flood its log."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

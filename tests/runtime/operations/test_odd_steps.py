@@ -1,7 +1,5 @@
 """Steps that behave oddly: what their run makes of it."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """What a step does to the data that it is given stays with it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

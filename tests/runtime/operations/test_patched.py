@@ -1,7 +1,5 @@
 """`ctx.patched`: new code for runs that come to it, old code for those that were past it, wherever it stands."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any

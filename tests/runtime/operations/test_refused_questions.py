@@ -1,7 +1,5 @@
 """Questions that a run may not ask any more."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What steps spend on threads, too late, or when their process stops."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Steps for the tests beside this file. Step processes import it, so it imports little."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import ctypes

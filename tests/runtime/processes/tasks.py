@@ -1,7 +1,5 @@
 """Tasks for `test_tasks.py`, which step processes import."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """A step returns and raises the same in a process as in a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import gc

@@ -1,7 +1,5 @@
 """The processes of steps: reuse, kills, crashes, and what arrives from them."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import os

@@ -1,7 +1,5 @@
 """Steps with processes in real programs: where the function is defined, and how the worker ends."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

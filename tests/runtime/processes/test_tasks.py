@@ -1,7 +1,5 @@
 """What tasks need of step processes: the worker's database, a soft limit and recycling."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from importlib import import_module

@@ -1,7 +1,5 @@
 """Workflows that agents start, and hands to call the MCP and A2A servers with."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

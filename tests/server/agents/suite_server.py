@@ -1,7 +1,5 @@
 """A server of ours as the official suites of the protocols for agents want it: their workflows, and no sign-in."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 import uuid

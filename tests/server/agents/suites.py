@@ -4,8 +4,6 @@ The programs come from the npm registry, in the versions of `PACKAGES`, and stay
 only: it runs if `A2A_TCK` names a checkout of github.com/a2aproject/a2a-tck, branch 1.0-dev, with its own `.venv`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

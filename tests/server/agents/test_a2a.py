@@ -1,7 +1,5 @@
 """Runs as tasks of other agents: the cases of the official kit, and who may do what."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

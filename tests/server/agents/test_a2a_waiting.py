@@ -1,7 +1,5 @@
 """Tasks that take time: responses that are never silent, live text, and cancels."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

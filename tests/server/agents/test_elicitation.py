@@ -1,7 +1,5 @@
 """Which questions a client's form can ask, and what comes back from it."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """`osp mcp` on a server's URL: what counts is judged by the server."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol import ApprovalConfig, Context, testing, workflow

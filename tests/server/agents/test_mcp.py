@@ -1,7 +1,5 @@
 """Workflows as tools of MCP clients: what each kind of client gets, and what counts."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

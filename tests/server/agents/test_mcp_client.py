@@ -1,7 +1,5 @@
 """The official MCP client over HTTP, and clients of 2025 that are asked during their call."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """MCP and A2A tell as much of a request as the HTTP API does."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

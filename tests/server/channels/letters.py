@@ -1,7 +1,5 @@
 """A letter, the settings to send it with, and what Apprise would post to a chat."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Sending: mail to a mail server, and everything else by Apprise to a server that takes it."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Text stays text: in the bytes of a mail, and in what Apprise sends to chats."""
 
 # ruff: noqa: F811 - a fixture is imported
-from __future__ import annotations
-
 import re
 from email import message_from_bytes, policy
 from typing import Any

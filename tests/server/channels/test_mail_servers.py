@@ -1,7 +1,5 @@
 """Mail servers as they are set up: their encryption, their ways to sign in, and senders."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from urllib.parse import quote

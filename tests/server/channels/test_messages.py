@@ -1,7 +1,5 @@
 """What notifications say."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Notifications as `osp serve` sends them: from the commit to the mailbox, on the real clock."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

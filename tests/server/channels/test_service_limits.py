@@ -1,7 +1,5 @@
 """Notifications stay within what a service accepts, and wait as long as it asks."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

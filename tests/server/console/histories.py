@@ -1,7 +1,5 @@
 """Runs, events and timelines made by hand, for what the console derives from them."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

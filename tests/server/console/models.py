@@ -1,7 +1,5 @@
 """Seeded pydantic models with values that a browser control would change."""
 
-from __future__ import annotations
-
 import datetime as dt
 import random
 import re

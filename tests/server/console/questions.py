@@ -1,7 +1,5 @@
 """Workflows that ask people, for the tests of the pages on which they answer."""
 
-from __future__ import annotations
-
 import datetime as dt
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """A browser without script, as far as forms go: what a page's form would send when one of its buttons is pressed."""
 
-from __future__ import annotations
-
 from html.parser import HTMLParser
 from typing import NamedTuple
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """What people read when an address is wrong, and what else can be asked of a page's address."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol.server.console.static_files import static_url

@@ -1,7 +1,5 @@
 """The page of a run that has begun again: which chapter it is in, and what is left of the earlier ones."""
 
-from __future__ import annotations
-
 from osprotocol import Context, step, workflow
 from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world

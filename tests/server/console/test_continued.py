@@ -1,7 +1,5 @@
 """Runs that another run continues say so, need nobody, and are not retried twice by accident."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol import Context, TerminalError, step, workflow

@@ -1,7 +1,5 @@
 """Today, Runs, Audit and Settings, and what all pages have."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Which runs an address means, now and later."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The visual language and the shape of the script: lengths and colours are tokens, modules are short."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What the console says of runs that wait for a message, for a place under a limit, or for their time."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

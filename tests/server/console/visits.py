@@ -1,7 +1,5 @@
 """People at the console without script: opening a page, sending its forms, and finding what to answer."""
 
-from __future__ import annotations
-
 import re
 
 import httpx2

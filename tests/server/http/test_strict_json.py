@@ -1,7 +1,5 @@
 """Bodies are strict JSON: refused with a path, or kept exactly; never a 5xx."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

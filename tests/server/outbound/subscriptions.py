@@ -1,7 +1,5 @@
 """A browser's subscription to push messages: its keys, and a script that gives them to a page."""
 
-from __future__ import annotations
-
 BROWSER = "BCVxsr7N_eNgVRqvHtD0zTZsEc6-VV-JvLexhqUzORcxaOzi6-AYWXvTBHm4bjyPjs7Vd8pZGH6SRpkNtoIAiw4"
 AUTH = "BTBZMqHH6r4Tts7J_aSIgg"
 # No push service can be reached here: the browser gives an address as if there were one.

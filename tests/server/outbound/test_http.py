@@ -1,7 +1,5 @@
 """Where webhooks may go, judged where the connection is made, and what is kept of an answer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

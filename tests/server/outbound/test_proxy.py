@@ -1,7 +1,5 @@
 """Calls through the proxy that the operator names. No name is looked up, and only the test's own ports are called."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Messages to browsers: encrypted for them, signed by the server, and what comes of them."""
 
-from __future__ import annotations
-
 import base64
 import json
 

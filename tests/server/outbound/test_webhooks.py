@@ -1,7 +1,5 @@
 """Webhooks that go out: what a server sends, to a receiver that checks it as Standard Webhooks say."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Workflows whose events go out as webhooks, and the part of a server that sends them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

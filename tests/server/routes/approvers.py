@@ -1,7 +1,5 @@
 """Runs that ask people, a server that can mail them, and their calls over HTTP."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Workflows that the API's tests start, and hands to call a server with."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

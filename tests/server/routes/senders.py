@@ -1,7 +1,5 @@
 """The signatures of each kind of system that sends webhooks, and a workflow for them to start."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """Who may answer over HTTP: groups, delegation, deputies, and who may see or change that."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from osprotocol._foundation.clock import from_datetime, to_iso

@@ -1,7 +1,5 @@
 """`Idempotency-Key`: done once, answered the same."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

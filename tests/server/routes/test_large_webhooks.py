@@ -1,7 +1,5 @@
 """Large webhooks, which arrive before their signature can be checked."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

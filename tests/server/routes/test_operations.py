@@ -1,7 +1,5 @@
 """Bulk operations, pruning, workers, statistics, health, metrics and the description of the API."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

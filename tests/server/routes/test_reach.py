@@ -1,7 +1,5 @@
 """Addresses for notifications over HTTP: one's own, and for admins those of others."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mailing import MailServer

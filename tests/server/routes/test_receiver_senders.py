@@ -1,7 +1,5 @@
 """Receivers and callback URLs, with what real services send."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, Literal
 from urllib.parse import unquote_to_bytes, urlencode

@@ -1,7 +1,5 @@
 """Webhooks that come in: who may send them, and what becomes of them."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

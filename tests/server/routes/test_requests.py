@@ -1,7 +1,5 @@
 """The inbox, votes, answers and gates over HTTP."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The routes about runs: start, list, read, steer, delete."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

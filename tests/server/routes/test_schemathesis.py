@@ -1,7 +1,5 @@
 """The description holds: whatever is sent, no 5xx and no answer that is not documented."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

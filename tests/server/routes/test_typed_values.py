@@ -1,7 +1,5 @@
 """Values in a JSON body as people type them."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from pydantic import BaseModel

@@ -1,7 +1,5 @@
 """Large values over HTTP: who may sends one, and reads all of it at an address of its own."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Webhooks over HTTP: admins manage them, and a secret is shown once."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The permissions that each route of an application declares."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

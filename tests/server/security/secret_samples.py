@@ -1,7 +1,5 @@
 """A sample of each shape of secret that is redacted."""
 
-from __future__ import annotations
-
 OWN = "osp_0123456789ab_" + "7" * 52
 SHAPES = {
     "ours": OWN,

@@ -1,7 +1,5 @@
 """The check that a server makes before it starts, with or without a person who can sign in."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

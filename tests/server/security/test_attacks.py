@@ -1,7 +1,5 @@
 """What somebody sends to break in, or to break it."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """What a browser is protected from, and how long it stays signed in."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from typing import Any

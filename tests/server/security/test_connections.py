@@ -1,7 +1,5 @@
 """What strangers can do with connections alone, before they have sent a request."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import subprocess

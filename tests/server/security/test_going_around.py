@@ -1,7 +1,5 @@
 """Nobody gets around a question to people: not by a fork, not by a retry, not by a second one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

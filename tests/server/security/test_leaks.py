@@ -1,7 +1,5 @@
 """What somebody could still learn or do: by asking cleverly, by a stream that stays open, by text made to be slow."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable

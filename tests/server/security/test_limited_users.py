@@ -1,7 +1,5 @@
 """A user who is limited to some workflows learns nothing of the others, and changes nothing in them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Whose runs, which request, whose vote."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

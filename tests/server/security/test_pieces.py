@@ -1,7 +1,5 @@
 """Secrets in text that comes in pieces."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol._values.redaction import MASK, StreamRedactor, redact_text

@@ -1,7 +1,5 @@
 """Guessing is slowed down, and only whoever guesses is."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

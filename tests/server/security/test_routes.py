@@ -1,7 +1,5 @@
 """Every route declares who may use it, and there is one way to each."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from inspect import iscoroutinefunction

@@ -1,7 +1,5 @@
 """What leaks, what is forged, and what is readable for whom."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import json

@@ -1,7 +1,5 @@
 """What a server refuses to start with."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

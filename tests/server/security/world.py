@@ -1,7 +1,5 @@
 """A server in this process for the security tests: people, tokens, a few runs, and hands to call it with."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """An OpenID Connect provider in the test's process, which can be told to lie."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import hmac

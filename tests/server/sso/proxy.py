@@ -1,7 +1,5 @@
 """A server behind a reverse proxy that signs people in, and the headers of one person."""
 
-from __future__ import annotations
-
 from osprotocol.server.settings import ProxySettings, ServerSettings
 
 PROXY = "10.0.0.7"

@@ -1,7 +1,5 @@
 """The options of `osp serve` for single sign-on, and what is refused before anything listens."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Signing in at an OpenID Connect provider: who gets in, as whom, and what proves nothing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

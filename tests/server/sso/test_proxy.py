@@ -1,7 +1,5 @@
 """People whom a reverse proxy signs in: from where it is believed, and what ends their session."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol.errors import InvalidOptionError

@@ -1,7 +1,5 @@
 """What Okta, Entra ID, Keycloak and Google do differently."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 

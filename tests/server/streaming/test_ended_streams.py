@@ -1,7 +1,5 @@
 """What becomes of streams and requests when something unusual happens."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Live streams: every event once and in order, whatever happens to the connection."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Links with which a person answers one request: for whom they count, and until when."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Sessions, sign-in links, replies and settings."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from pathlib import Path

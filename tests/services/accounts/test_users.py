@@ -1,7 +1,5 @@
 """Users and tokens: who may act, and what stops counting at once."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Addresses for notifications: what is stored, and what is refused."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Notifications at random: servers die between any two commits, channels fail, and people answer meanwhile."""
 
-from __future__ import annotations
-
 import os
 import random
 from collections import Counter

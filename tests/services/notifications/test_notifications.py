@@ -1,7 +1,5 @@
 """Who is notified of what, and when; on a clock that the test moves."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Which webhooks there are, and what becomes of what they have yet to be told."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

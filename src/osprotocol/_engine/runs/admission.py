@@ -17,8 +17,6 @@ Queries do not show the changes of the current transaction, so each count is cor
 queue, and `RunState.placed_at` is when the run got its slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial

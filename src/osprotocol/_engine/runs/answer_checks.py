@@ -8,8 +8,6 @@ A `Vote` approves or rejects, and a `Respond` gives a value. An *interrupt* is a
 vote, meaning True or False, such as the request that LangGraph's ``interrupt()`` opens. See `_lifecycle/interrupts.py`.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.interrupts import counts_as, is_interrupt, open_requests_for
 from osprotocol._lifecycle.state import Decision, RunState

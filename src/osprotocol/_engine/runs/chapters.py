@@ -10,8 +10,6 @@ events, with the requests, messages and large values that only they needed. The 
 `retry_fork.py` and `inheritance.py`, where the *source* is the run that is retried or forked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from osprotocol._foundation import limits

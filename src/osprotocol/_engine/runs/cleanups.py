@@ -4,8 +4,6 @@ A run's *cleanup* is the code that it executes after a cancel, such as its ``fin
 runs out of time, a person has to complete it by hand, and so must learn of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from osprotocol._lifecycle.completion import cleanup_problem

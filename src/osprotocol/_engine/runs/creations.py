@@ -4,8 +4,6 @@ The plugin sets `listener` (see `testing/_seeds.py`) to learn what a fixture has
 outside of tests these functions do nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal
 

@@ -18,8 +18,6 @@ tells people to cancel a healthy run.
 Columns, queries and messages call a limit's queue ``line`` and a slot ``place``.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 from typing import Final, NamedTuple

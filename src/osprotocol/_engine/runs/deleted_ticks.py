@@ -8,8 +8,6 @@ Evenly spaced ticks share one row, a `_TickRange`. The rows do not depend on the
 schedule, as the ids of its runs do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import NamedTuple

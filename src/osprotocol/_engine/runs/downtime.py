@@ -5,8 +5,6 @@ parked parent waits for its children. `_engine/worker/parent_clocks.py` calls th
 clock. All instants are in microseconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 

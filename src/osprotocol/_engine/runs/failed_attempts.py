@@ -8,8 +8,6 @@ The *causes* of a failure are the positions of the operations whose errors ended
 makes the same call. Here, an *attempt* is one numbered try of the whole run (`RunState.attempt`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from osprotocol._engine.runs import rollbacks

@@ -14,8 +14,6 @@ both. The records in `History.recorded` have positions, and are replayed. The *l
   copied as forgotten too.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

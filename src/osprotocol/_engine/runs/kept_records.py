@@ -13,8 +13,6 @@ results a retry would still replay. So a run cannot be retried once such a step 
 A *call* here is a step or a child run, the operations that can have effects. A *block* is one use of `ctx.saga`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from osprotocol._engine.runs import rollbacks

@@ -15,8 +15,6 @@ Three values identify a workflow's code in a worker's `Definition` (`_runtime/pe
 - The *source version* is like the code, but also changes with an edit that keeps the version. It decides what is new.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -12,8 +12,6 @@ queue, so `admit_queued_runs` applies its ``cancel`` or ``replace`` later, when 
 slot. A quota allows `runs` at a time, and `starts` per period.
 """
 
-from __future__ import annotations
-
 from osprotocol._engine.runs import admission
 from osprotocol._engine.runs.paused_runs import paused_lanes
 from osprotocol._lifecycle import commands as c

@@ -10,8 +10,6 @@ Two kinds of queue meet here. A *worker queue* selects the workers of a run, and
    note, and then visits every limit queue that has waiting runs.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from osprotocol._lifecycle.state import RunState

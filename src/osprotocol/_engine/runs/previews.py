@@ -7,8 +7,6 @@ the real rules in a `PreviewTransaction` (`_store/preview.py`), which reads a sn
 `read_repeated_sagas` lets the console and the terminal say that a retry executes rolled-back sagas again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A payload only describes its files. Their contents are stored as large values un
 as a run has a request that uses them.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.transaction import Transaction

@@ -12,8 +12,6 @@ instant. With None, only unfinished runs count. A *reply key* is the ``Idempoten
 its response is stored.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

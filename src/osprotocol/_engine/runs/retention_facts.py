@@ -11,8 +11,6 @@ Nothing here writes, so a store may repeat any read in a *dry run*, which only c
 Facts that cannot change the plan are not read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from osprotocol._engine.runs.retention_plan import (

@@ -23,8 +23,6 @@ heir
     them. If only A's family is deleted, its heir is B, and S then counts as started by B.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal, NamedTuple, assert_never

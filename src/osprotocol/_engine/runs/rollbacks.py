@@ -16,8 +16,6 @@ A saga is *open* until it has completed or finished its rollback. It is *incompl
 a position, if any. A run whose format is below `SAGAS` has no saga.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain
 

@@ -9,8 +9,6 @@ Until the start span begins, `RunState.trace_context` may hold the context of wh
 in `_tracing/contexts.py` tells the two apart.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

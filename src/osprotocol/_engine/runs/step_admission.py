@@ -13,8 +13,6 @@ these rules for a single queue.
 Writes are buffered, so `flush` comes before a query that must see them. A parameter `run` or `worker` is a key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable
 from typing import NamedTuple
 

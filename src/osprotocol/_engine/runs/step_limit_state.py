@@ -5,8 +5,6 @@ queue for each limit and key; `step_queue.py` manages them. This module only rea
 deadlocks.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._lifecycle.formats import STEP_LIMITS

@@ -14,8 +14,6 @@ the queues and stores them. The locks and the table of recent starts are shared 
 `admission.py`.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._engine.runs import admission

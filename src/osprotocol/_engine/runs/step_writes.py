@@ -9,8 +9,6 @@ try is *woken* when it may ask again. *Tenants* are the groups of tries that tak
 one more than that of its tenant's last waiting try. A parameter `run` or `worker` is a key.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._lifecycle.step_limits import LimitedCall, SlotKey, StepSlot

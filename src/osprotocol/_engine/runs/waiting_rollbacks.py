@@ -6,8 +6,6 @@ the run anyway, but the loss of a thread's worker adds no event to the run. So `
 these functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from osprotocol._lifecycle import commands as c

@@ -11,8 +11,6 @@ guessed through a search. There are two stages:
    secret.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import islice

@@ -3,8 +3,6 @@
 The public client does not offer these facts, so `_blocking/bridge.py` calls these functions on the database.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S

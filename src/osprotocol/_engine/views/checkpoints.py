@@ -8,8 +8,6 @@ An ordinary step has one `CheckpointRow`. An agent's step may have one for each 
 them are valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime

@@ -9,8 +9,6 @@ run has a *weight*, the number of runs that it represents. If a span has 250 run
 maintain in the table ``ended_runs``.
 """
 
-from __future__ import annotations
-
 import statistics
 from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict

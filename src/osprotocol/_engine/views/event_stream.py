@@ -4,8 +4,6 @@ A commit only wakes the stream, which then reads from its own position in the jo
 buffer, and misses no event.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial

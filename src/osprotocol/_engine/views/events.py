@@ -8,8 +8,6 @@ In a *failover*, another PostgreSQL server takes over, which may lack the last e
 run's descendants wait for, for the run's snapshot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, cast
 

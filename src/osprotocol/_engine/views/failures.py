@@ -8,8 +8,6 @@ Both results read a bounded number of rows. If the period has more runs, they co
 start says where that part begins.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, NamedTuple
 

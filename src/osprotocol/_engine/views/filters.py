@@ -7,8 +7,6 @@ The SQL is assembled from fixed text only, and every value from a caller is boun
 partial index only if a query repeats the index's condition, so even a rewording can turn a lookup into a scan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from datetime import datetime
 from typing import Any, NamedTuple

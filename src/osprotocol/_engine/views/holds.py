@@ -10,8 +10,6 @@ A text that names a run must end with ``'osp show ID'``. `runs_named_in` finds t
 can hide it from viewers who may not see it.
 """
 
-from __future__ import annotations
-
 import re
 
 from osprotocol._engine.runs import admission, deadlocks

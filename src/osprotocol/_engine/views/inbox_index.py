@@ -13,8 +13,6 @@ ASCII name in lower case without spaces (``Ann Lee`` as ``annlee``), and any oth
 included. This module reads all distinct *quoted names*, and computes their name keys itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import lru_cache
 from typing import NamedTuple

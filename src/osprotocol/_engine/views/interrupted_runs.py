@@ -4,8 +4,6 @@ When a user repeats `osp run` after a crash or Ctrl-C, the command would start t
 `cli/interactive/interrupted.py` calls this module first, and offers to continue the earlier run instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

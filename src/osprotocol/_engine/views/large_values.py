@@ -4,8 +4,6 @@ A value over 64 KiB is stored once under its SHA-256 digest, split into numbered
 unrelated to the parts that steps stream. Each row is read separately, so the whole value is never in memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from hashlib import sha256

@@ -9,8 +9,6 @@ Most of a filter becomes SQL conditions on the run ``r`` (`filters.py`). The fai
 `ALL_ROWS` is larger than any key, and so stands for no upper bound.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from operator import itemgetter
 from typing import Any

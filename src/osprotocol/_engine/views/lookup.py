@@ -4,8 +4,6 @@ Either can be named by any unique prefix of its id. A run can also be named by i
 its id, which the console displays.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from osprotocol._engine.views.snapshots import wire_request

@@ -5,8 +5,6 @@ snapshots would take several queries for each run. The columns, for all queries 
 `_OUTLINE` in `_store/queries.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

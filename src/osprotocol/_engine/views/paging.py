@@ -5,8 +5,6 @@ proceeds in *slices*, which are ranges of row keys. Each slice is a separate rea
 and the caller can cancel. The cursor of a page is the key of its last row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

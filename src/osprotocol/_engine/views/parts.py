@@ -10,8 +10,6 @@ part's number also says under which claim it was sent. In a `Part`, `key` is the
 number of the try.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable

@@ -4,8 +4,6 @@ These are the median duration of the runs that the histogram counts, and the med
 requests in the same period. Both come from a bounded sample if the period is busy, and are then marked as estimates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 

@@ -7,8 +7,6 @@ In the SQL, ``r`` is the table of runs. `conditions` turns a filter into a list 
 so no value from a user becomes part of the text.
 """
 
-from __future__ import annotations
-
 from osprotocol._engine.views.filters import candidate_keys_query, conditions, ended_keys_query
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import IN_PAST_CHAPTER, Dialect, scalar

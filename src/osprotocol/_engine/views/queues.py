@@ -15,8 +15,6 @@ The reader's `rows_for_display` is `rows` that tolerates damaged text. Its `fetc
 round trips.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator

@@ -10,8 +10,6 @@ If the filter names a person, each candidate is then checked against the rules o
 the table of requests and ``r`` the table of runs, and every value from a caller is bound as a parameter.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any, NamedTuple
 

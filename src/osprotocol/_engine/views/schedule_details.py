@@ -4,8 +4,6 @@ They are each schedule's last run, and what would happen if someone *triggered* 
 hand. Reading them takes three queries, however many schedules there are.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import NamedTuple
 

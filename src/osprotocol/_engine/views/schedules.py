@@ -11,8 +11,6 @@ earlier run of the schedule is unfinished. A schedule that is not paused can be 
 `Schedule` in `_lifecycle/schedules.py` explains the stored fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import islice
 from typing import cast

@@ -8,8 +8,6 @@ A run is *queued* while it waits for a slot under its ``limit=``, and *ready* wh
 limit's queue is `RunState.line`, and a slot is stored as a "place". The *wire form* of a value is its public model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

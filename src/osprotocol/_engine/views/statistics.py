@@ -9,8 +9,6 @@ and unfinished runs are few enough to count on demand. Medians cover only the ne
 a workflow that has not run lately has no median.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable

@@ -9,8 +9,6 @@ For one run, `snapshots.py` calls `limit_waits_of`, and passes the result to `wi
 `summarize_queued_steps`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

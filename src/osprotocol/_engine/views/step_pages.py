@@ -11,8 +11,6 @@ a long run. A page instead has the operations that began in one range of events.
 `run.chapter` is the number of the first event of the current chapter, and `run.event` that of the run's last event.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from itertools import islice

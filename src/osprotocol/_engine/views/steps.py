@@ -16,8 +16,6 @@ A record is ``running`` from its first event until its outcome makes it ``comple
 that affects other positions than its own, that selection must include it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from datetime import datetime

@@ -22,8 +22,6 @@ Every item has a *cursor*, after which a new reader can resume. Such a reader st
 returning them. They show which steps need a discard, and whether a secret began before the cursor.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections import deque

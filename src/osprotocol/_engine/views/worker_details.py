@@ -4,8 +4,6 @@ They are each worker's workflow definitions, its capacity and the runs that it o
 workflows, so the callers pass `is_visible`, which takes the name of a workflow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import NamedTuple

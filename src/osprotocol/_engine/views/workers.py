@@ -9,8 +9,6 @@ that its workflow *declares*. An *abandoned thread* still executes a step that w
 timeout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any

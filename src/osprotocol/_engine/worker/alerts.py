@@ -10,8 +10,6 @@ The check goes through the *lanes* of ready runs. A run's lane is the name of it
 its start chose one. A *queue* here is a queue of workers, and a worker *serves* the queues whose runs it executes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -11,8 +11,6 @@ A *slot* here is always one of a step's ``limit=``. `StepSlot` is a slot in memo
 stores those that have lasted, and looks for a cycle through each.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial

@@ -16,8 +16,6 @@ The store's `Liveness` has two answers about a worker: `is_alive` means that it 
 `is_surely_alive` that there is recent proof of life.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextvars import Context

@@ -15,8 +15,6 @@ The functions that decide something, such as ``should_retry``, bypass the queue.
 with `function_of`, and awaits `call_back` itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -15,8 +15,6 @@ books a whole slot, and 25 tasks of 10 ms share one. If that guess is too low, r
 them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from contextvars import Context

@@ -8,8 +8,6 @@ stage fails because the run is damaged, the claimer quarantines the run.
 that a workflow declares; a run keeps the version with which it started, or None.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._engine.runs import admission, new_code

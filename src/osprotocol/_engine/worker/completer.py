@@ -17,8 +17,6 @@ The *causes* of an error are the positions of the operations whose failures led 
 code raised has none. `attempt.eviction.leave(None)` unwinds the code without a command, which then follows from here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -5,8 +5,6 @@ crashes in a row (`RunState.deaths`) is held as poison. If all suspects restarte
 crash again with the culprit, and be held too. `Claimer` asks `CrashSuspects` how many it may claim.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -13,8 +13,6 @@ Code is as old as the first worker that had it, so an old worker that restarts c
 *rule* in the code below is a pair of the rule's text and its time zone.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping, Sequence
 from functools import partial

@@ -17,8 +17,6 @@ chooses a run's queue). A *queue* here is the queue of a limit, stored as `RunSt
 run whose start passed its own limit has the source `OWN_LIMIT`, and is never changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple

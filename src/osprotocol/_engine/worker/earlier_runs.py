@@ -4,8 +4,6 @@
 interrupts a script and starts it again would otherwise be surprised to see steps execute for two runs.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

@@ -13,8 +13,6 @@ much after each further wait: 12, then 24, then 48.
 Too much credit only spreads the runs unevenly. Too little delays them, so every wait ends with a positive credit.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable

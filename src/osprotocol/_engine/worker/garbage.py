@@ -5,8 +5,6 @@ calls `GcThresholdTuner.on_commit` after each commit, but only in processes of `
 the whole process.
 """
 
-from __future__ import annotations
-
 import gc
 
 _MANY_CLAIMS = 16

@@ -7,8 +7,6 @@ which reads it in pages between which the event loop runs. There are two cases:
 - A warm attempt still has its history and its suspended code. It needs only the events since its run was parked.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial

@@ -8,8 +8,6 @@ after the step, so that readers can finish, and then their worker deletes them. 
 only.
 """
 
-from __future__ import annotations
-
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import loop_s

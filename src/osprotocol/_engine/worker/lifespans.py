@@ -5,8 +5,6 @@ registered lifespans are entered in the order of their definition, and left in r
 their registry, `_definition/lifespans.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 

@@ -15,8 +15,6 @@ A handler of our own would disable ``basicConfig`` and ``lastResort``, and a rec
 root logger disables. An *alert* is a record for operators from `_text/alerts.py`, and has the attribute ``is_alert``.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import threading

@@ -8,8 +8,6 @@ Each line and each run's log has a size limit. A run's log is counted in memory,
 lines is added once a background read has finished. So the limits are approximate.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -14,8 +14,6 @@ The periodic check, `_check_once`, also drives the worker's other housekeeping, 
 limits, declared schedules, alerts, leftover parts and the detection of starved runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

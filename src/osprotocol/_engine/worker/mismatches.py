@@ -15,8 +15,6 @@ then matches, and `difference` is the first of them or None.
 - `find_earlier_patches`, while `journal_loader.py` loads a journal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from osprotocol._engine.worker.journal_loader import read_pages

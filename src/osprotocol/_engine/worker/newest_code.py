@@ -9,8 +9,6 @@ then A again, B decides for as long as a worker with B is alive.
 workflow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from typing import TypeVar
 

@@ -12,8 +12,6 @@ facts and sends the command `CorrectClock`. A run is *timed* if it or an ancesto
 Downtime is the gaps between the *lifetimes* of the workers that could execute the run; see `_engine/runs/downtime.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

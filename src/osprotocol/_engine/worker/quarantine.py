@@ -10,8 +10,6 @@ such a run to `Quarantine.hold`:
 A run that was already cancelling when its damage was found gets the request too.
 """
 
-from __future__ import annotations
-
 import logging
 
 from osprotocol._lifecycle import commands as c

@@ -4,8 +4,6 @@ Without it, a worker claims the oldest runs of all its queues, so a long backlog
 `Claimer` calls `begin_search` before each search for ready runs, and `end_turn` for each run that it takes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from osprotocol.workflow import known_workflows

@@ -9,8 +9,6 @@ is one.
 workers could claim too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from itertools import filterfalse, repeat
 from math import ceil

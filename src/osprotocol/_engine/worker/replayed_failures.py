@@ -5,8 +5,6 @@ second failure. It repeats the cleanup, and then the recorded error of the first
 this module to give such a retry another pass instead of counting it as failed.
 """
 
-from __future__ import annotations
-
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import StoppedBranchFailures, causes_of
 from osprotocol._runtime.operations.matching.recorded_calls import ReusedRecords

@@ -11,8 +11,6 @@ Otherwise it releases them at once. `process_exit` (`_foundation/exit.py`) calls
 at that exit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

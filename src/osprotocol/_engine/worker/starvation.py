@@ -12,8 +12,6 @@ Deadlocks on the slots of a step's ``limit=`` are found by `AwaitingSlots` (`awa
 result. The detector only reports; it frees nothing. `Membership` calls `check` in each periodic check.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -14,8 +14,6 @@ or when the worker is found dead or stops. The worker remembers its slots, so th
 if the database loses them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from functools import partial

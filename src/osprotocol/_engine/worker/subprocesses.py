@@ -15,8 +15,6 @@ A wrong guess can kill a process that a finished async step meant to leave runni
 that. Start times are compared in seconds of the system's uptime, as ``/proc`` has them.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

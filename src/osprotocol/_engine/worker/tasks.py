@@ -5,8 +5,6 @@ that created it. The worker's tasks are often created from workflow code, but mu
 they are spawned here, with a reference and with clean context variables.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from contextvars import Context

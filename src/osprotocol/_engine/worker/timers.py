@@ -12,8 +12,6 @@ the run's worker decides (`Worker.on_timer_due`). Two kinds of item stay due, an
 - A *postponed* item has failed, or its worker may have died. Sweeps skip it for a while.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple

@@ -11,8 +11,6 @@ its source. `Membership` calls these functions when the worker registers, and wh
 - `wake_for_messages` wakes the parked runs whose unread messages this code may read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, NamedTuple
 

@@ -8,8 +8,6 @@ Code that would execute anything while it is unwound, such as a ``finally`` bloc
 never kept (`has_cleanup`). So a copy can be evicted at any time without a visible effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from collections.abc import Callable, Coroutine, Iterator

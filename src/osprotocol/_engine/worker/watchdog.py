@@ -10,8 +10,6 @@ The event loop notes what it is executing, and since when, in two places that th
 - `worker.stall` has the branch, or None while no branch is executing; `_runtime/core/driver.py` sets it.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 

@@ -18,8 +18,6 @@ registration was ended, so it loses all its runs and registers again. A *hold* (
 from starting anything new.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The modules `posix.py` and `windows.py` each implement the protocol `System` wit
 Callers use `platform.system`, which is the right module for this machine.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple, NoReturn, Protocol
 
 if TYPE_CHECKING:

@@ -7,8 +7,6 @@ This file must be importable on Windows too, so modules that Windows lacks are i
 that are slow to load.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

@@ -11,8 +11,6 @@ To bind another function, add it to `_SIGNATURES_BY_LIBRARY`. Call it with `_cal
 otherwise with `_function`. In a call, None is a null pointer, and ``byref(_DWORD())`` is an output that is not needed.
 """
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Iterator
 from contextlib import contextmanager

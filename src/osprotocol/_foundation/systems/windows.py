@@ -7,8 +7,6 @@ is why some are trivial here.
 rights, and *SDDL* is the text form of permissions. Some choices here are for Wine, under which this code is tested.
 """
 
-from __future__ import annotations
-
 import asyncio
 import codecs
 import errno

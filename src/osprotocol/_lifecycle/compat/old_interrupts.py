@@ -5,8 +5,6 @@ the branch number of such a call is a digest of its key. Nothing else distinguis
 and a digest cannot be reversed. So this module computes the branch numbers of all likely calls, once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from hashlib import sha256

@@ -5,8 +5,6 @@ every driver has a hook for its commit, so a background thread polls the server 
 process exits first, the workers' periodic scan finds the run.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Final

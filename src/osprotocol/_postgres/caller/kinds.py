@@ -8,8 +8,6 @@ The blocking client runs each call as a task on a shared event loop, while the a
 task, `waiting_caller` returns a handle on that thread. Under the async client, it returns None.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable

@@ -9,8 +9,6 @@ server's start time, which distinguishes that server from others and from itself
 `CallerServer.transaction_from_ids`, and then polls `ServerTransaction.status`.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal

@@ -7,8 +7,6 @@ The connection may come from psycopg, SQLAlchemy or Django, with any settings. S
 on as little as possible: each takes texts, usually one JSON text named ``given``, and returns a single value.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import select

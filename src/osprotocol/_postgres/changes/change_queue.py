@@ -5,8 +5,6 @@ file descriptor readable, which the event loop watches. The queue thereby implem
 through which the engine also watches an SQLite file. `follower.py` adds the changes, and `PostgresStore` takes them.
 """
 
-from __future__ import annotations
-
 from osprotocol._postgres.changes.wakeup import Wakeup
 from osprotocol._store.transaction import Change
 

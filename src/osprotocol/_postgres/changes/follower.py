@@ -15,8 +15,6 @@ loop, and tells the worker of ready runs and timers.
 - A *blocking caller* is a thread that waits for a run without the event loop (`_blocking/direct.py`).
 """
 
-from __future__ import annotations
-
 import threading
 import weakref
 from abc import ABC, abstractmethod

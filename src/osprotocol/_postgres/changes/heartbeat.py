@@ -9,8 +9,6 @@ others to claim.
 The same query corrects the `ServerClock`, and reports whether there is a synchronous standby.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Final, NamedTuple

@@ -13,8 +13,6 @@ wait for notifications.
 - While nothing in the process works or waits, the listener *rests*: it closes its connection and sleeps.
 """
 
-from __future__ import annotations
-
 import select
 import threading
 from collections import deque

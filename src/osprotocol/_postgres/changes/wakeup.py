@@ -4,8 +4,6 @@
 for application threads that wait in the blocking client, where a signal handler may raise an exception at any point.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

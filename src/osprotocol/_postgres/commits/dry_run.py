@@ -9,8 +9,6 @@ read: the name of a query with its arguments.
 Nothing that a dry run does is stored, so if it takes another path than the real execution, that only costs time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, Literal, NoReturn, TypeVar

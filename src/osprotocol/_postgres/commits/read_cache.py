@@ -10,8 +10,6 @@ at the write: the `WriteLog` notes it, and `ReadCache.get` checks that log. Inva
 trip, but invalidating too little gives an operation stale rows.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from enum import Enum, auto

@@ -14,8 +14,6 @@ A new column of runs needs no change here: it is always sent unless it is added 
 columns below. Those only affect speed, because the values are compared before a column is left out.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache

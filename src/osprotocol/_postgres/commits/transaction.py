@@ -18,8 +18,6 @@ Most of the code saves round trips, in three ways:
 The queries ``hold_run`` and ``hold_runs`` lock rows; a *held* run is here a run whose row is locked.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

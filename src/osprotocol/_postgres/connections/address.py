@@ -8,8 +8,6 @@ Much of this module keeps passwords out of error messages. libpq quotes whatever
 is rebuilt from the validated parts, and our own errors never quote the URL.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from typing import Final, NamedTuple

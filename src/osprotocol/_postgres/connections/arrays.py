@@ -5,8 +5,6 @@ binary array is a header followed by its elements, each of which is a 32-bit len
 means NULL. A *cell* is such an encoded element. `connection.py` registers the two dumpers with psycopg.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from itertools import repeat

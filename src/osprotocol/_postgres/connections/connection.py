@@ -11,8 +11,6 @@ takes plain SQL, and `rows` a *named query* from the ``sql`` folders, which `Que
 The methods raise psycopg's errors, which callers convert with `translating_errors` or `translate_error`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

@@ -13,8 +13,6 @@ server. There are three dangers:
 The two callbacks that detect and handle lost commits are methods of `Follower` (`_postgres/changes/follower.py`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import threading

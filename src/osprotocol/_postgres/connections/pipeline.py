@@ -9,8 +9,6 @@ server sends one *response* for each statement, and one more if the statement is
 second time that it is sent. Only the former become *results*.
 """
 
-from __future__ import annotations
-
 import select
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple

@@ -6,8 +6,6 @@ that acts on rows without committing anything must wait explicitly. Outside this
 `Reader.require_durable`, and the end of the reader's snapshot then calls `Replication.wait_until_durable`.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import monotonic_s

@@ -5,8 +5,6 @@ So `Connection` (`connection.py`) applies these settings itself: once for the se
 each transaction behind a pooler such as PgBouncer, which shares a session among its clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

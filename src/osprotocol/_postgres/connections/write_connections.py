@@ -9,8 +9,6 @@ The store (`_postgres/store.py`) calls `take` before a commit and `release` afte
 closed or broken. The pool drops lost connections when it next comes across them.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress

@@ -5,8 +5,6 @@ merged. For example, a hundred reads of ``load_run`` become one statement, which
 runs the query for each in a lateral join. `reads/reader.py` and `commits/read_cache.py` use this to fetch rows ahead.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Callable, Iterable

@@ -9,8 +9,6 @@ transaction can still commit an event. `Reader.read_together` sets `is_shared` w
 round trip. A query then raises `Unfetched` with its needs instead of being sent, or without any if it cannot join.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -18,8 +18,6 @@ A writer's ids are invisible, so its floor is the journal's end in the last hori
     fourth   12       B        B: 9        9
 """
 
-from __future__ import annotations
-
 import threading
 from typing import Final, NamedTuple
 

@@ -11,8 +11,6 @@ An argument's *slot* is its index or its keyword. A *part* is an argument or a f
 begins with the slot, such as ``0.items[].price``. `arguments.py` finds the parts that differ from a record's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from inspect import Parameter
 from itertools import islice

@@ -17,8 +17,6 @@ name has a `PassedArgument`, which says where the digest of its value is:
 Old releases only: up to 0.3.0, records had no names, so `_NamedCall.guess_changes` tries the possible spellings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from hashlib import sha256
 from itertools import takewhile

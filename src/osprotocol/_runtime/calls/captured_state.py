@@ -17,8 +17,6 @@ counter, the retry asks needlessly, or executes a call again that has moved to a
 Old releases only: `is_portable=False` and `groups_with_legacy_digest` serve to match the records of 0.2.0.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from itertools import count

@@ -17,8 +17,6 @@ person's accept excuses a difference. For a checkpoint that ``fetch("a")`` saved
 A false match would make the step skip work. A false mismatch makes it start over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

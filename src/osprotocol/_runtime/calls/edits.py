@@ -7,8 +7,6 @@ position, so a person who accepts it once accepts it for every iteration of a lo
 This module cannot know that the two calls are really the same step, so the advice is conditional, and people decide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

@@ -14,8 +14,6 @@ has a person decide. Confirming too early would repeat an effect; confirming too
 The keys and the checksums are stored, so their formulas must not change.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextvars import ContextVar
 

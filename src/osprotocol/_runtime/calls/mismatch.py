@@ -16,8 +16,6 @@ when its worker stopped. `_prices` has the sentences that state the consequence 
 requests are stored and public, so their keys must not change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 

@@ -16,8 +16,6 @@ sets of a *value* has changed its JSON, `data` is a `ReorderedJson`: bytes that 
 comparison with old records here and in `run_call.py`.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, NamedTuple
 

@@ -13,8 +13,6 @@ the retry, and that no call has taken yet: `History.reusable` has those whose ou
 changed since, which is when `Caller.has_written` is false.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import chain, islice
 

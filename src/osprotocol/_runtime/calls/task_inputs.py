@@ -10,8 +10,6 @@ again.
 *current* input (`data`) is what the code passes now, and the *stored* input is that of the run that it started before.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import Any

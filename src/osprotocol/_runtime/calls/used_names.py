@@ -9,8 +9,6 @@ another call get the record. `_introspection/references.py` does the search; thi
 cannot import.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 from weakref import WeakKeyDictionary

@@ -5,8 +5,6 @@ step's digest, and the replay of an old run would no longer match. The classes k
 because those appear in their ``repr``. This module is imported on demand, since defining the models takes milliseconds.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from pydantic import Field

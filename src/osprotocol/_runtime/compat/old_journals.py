@@ -8,8 +8,6 @@ A retry *sets aside* the failed operation and those after it: their records lose
 `FIRST_FORMAT` is the journal format of the releases up to 0.2.0.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import groups_around, host_of, next_position, numbers_of
 from osprotocol._lifecycle.state import Event, RunState

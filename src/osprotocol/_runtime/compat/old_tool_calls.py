@@ -6,8 +6,6 @@ Later releases store a `ToolCallRecord` marker as the record of a tool call. The
 below `SAFE_RECOVERY`.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded

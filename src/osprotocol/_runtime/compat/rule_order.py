@@ -9,8 +9,6 @@ For example, ``approvers={"bo", "al"}`` is in the rules as ``["al", "bo"]``, and
 ``["bo", "al"]``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 

@@ -16,8 +16,6 @@ A position such as ``3.2.4`` is the fourth operation in branch ``3.2`` of the *g
 saga block or `ctx.host`. Here, the branch's *prefix* includes the last dot: ``3.2.``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ The methods in `operations/context.py` create the operation, which registers its
 (`diagnostics.py`). Awaiting or discarding the operation removes that entry. If neither happens, `__del__` reports it.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable, Coroutine, Generator, Iterable

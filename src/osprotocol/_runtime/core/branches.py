@@ -22,8 +22,6 @@ cancel of the whole run is a different matter; see `cancellation.py`. Such a bra
 To *withdraw* an operation is to end it because no code needs its outcome any more.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import contextmanager

@@ -7,8 +7,6 @@ way, `Eviction.fence` (`eviction.py`) then *fences* the attempt: its code is unw
 Every other part of the interpreter reads the `Claim`, and reaches the worker through `Claim.owner`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Container
 from typing import Any, Protocol, TypeAlias

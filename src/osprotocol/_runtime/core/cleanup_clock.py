@@ -25,8 +25,6 @@ For example, with a period of 10 s and a cancel at 0 s that finds the code in a 
     9 s   the step gets the thread       restart(NOW)                   none               19 s
 """
 
-from __future__ import annotations
-
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Policy, parse_policy

@@ -14,8 +14,6 @@ A *foreign await* awaits something other than a context operation, and so cannot
 (`_runtime/signals.py`) is the `BaseException` that makes the code of a parked or lost run leave memory.
 """
 
-from __future__ import annotations
-
 import warnings
 from typing import Any, NamedTuple, NoReturn, TypeVar
 

@@ -10,8 +10,6 @@ between a branch's task and its coroutine, where it inspects everything that the
     `Abandoned`                      the code keeps swallowing `Unwind`, the signal to leave memory
 """
 
-from __future__ import annotations
-
 import ctypes
 import logging
 import types

@@ -17,8 +17,6 @@ if unwinding it would lose no work (`PendingWork.is_idle`). A *hold* is a reason
 `StartBarrier.is_paused` is true under any long one, such as a pause or a shutdown.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

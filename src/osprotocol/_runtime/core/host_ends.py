@@ -17,8 +17,6 @@ For example, the `ctx.host` at position ``1.1.1`` has events up to number 7, and
 code had ended by event 9, so the outcome of a sibling branch in event 10 has to wait for that end.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ Each `ctx.map` calls `begin_map`, then `count_item` for each finished item, and 
 `step_reported`. `ctx.report_progress` calls `disable` and `store`. `Eviction` calls `flush` before the run leaves.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import NamedTuple
 

@@ -17,8 +17,6 @@ at 11:00. `_note_lag` measures one hour. `await_turn` therefore dates a one-minu
 and `_wait_for_lag_first` keeps the timer back until 11:05, so the step still wins.
 """
 
-from __future__ import annotations
-
 import contextlib
 import heapq
 import itertools

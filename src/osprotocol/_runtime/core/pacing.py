@@ -5,8 +5,6 @@ A replay does not wait for I/O, so resuming thousands of branches at once would 
 `Journal.try_replay` applies the same time slice to a single branch.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable

@@ -25,8 +25,6 @@ are `runnable`, `busy`, `foreign`, `pending_lookups` and `deliveries`. A *queued
 whereas an *arrived* outcome is still in the `OutcomeQueue`, unrecorded.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from osprotocol._lifecycle.holds import is_overdue

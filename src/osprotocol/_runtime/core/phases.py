@@ -7,8 +7,6 @@ An attempt begins as `EXECUTING`, and is `LOADING` only while the worker reads a
 person typically goes on to `AWAITING`, and after its linger time to `WARM` or `UNWINDING`.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Literal
 

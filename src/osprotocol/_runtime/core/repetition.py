@@ -4,8 +4,6 @@ Every pass calls the workflow's function from the top, so its log lines and span
 Logging and tracing call `is_repeating` to drop those duplicates.
 """
 
-from __future__ import annotations
-
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.core.branches import hosted_code
 from osprotocol.context import CurrentStep

@@ -22,8 +22,6 @@ is recorded, `queue` adds it to `deliveries`. When no branch is runnable, `pump`
 replay, `pump` instead finds the wait in `waits`, by the position of the journal's next outcome.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping

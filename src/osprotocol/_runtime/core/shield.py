@@ -16,8 +16,6 @@ the code in is not shielded, because it may be a fallback that the cancel is mea
 reports it instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from types import FrameType
 

@@ -5,8 +5,6 @@ makes that span the parent of what the code does, and creates a span for each tr
 the run's span has begun, nothing is traced. `_engine/runs/spans.py` has the spans for starts, waits and ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, TypeVar

@@ -25,8 +25,6 @@ every other part reads them from the barrier:
     the code has received the cancel   False              False                all: whatever they start is cleanup
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Literal, Protocol, TypeAlias, get_args

@@ -25,8 +25,6 @@ waits for an approval. The code then counts as idle, and the run may be parked b
 a wrong guess would report a mismatch, such a task gets up to `_REPLAY_TIMEOUT_S`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import sys

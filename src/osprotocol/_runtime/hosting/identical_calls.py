@@ -19,8 +19,6 @@ A wrong label gives a task the outcome of another task's call. `MixedUpError` st
 that. A missed label leaves a record unclaimed, which is a mismatch in a replay, and repeats the call in a retry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import count
 

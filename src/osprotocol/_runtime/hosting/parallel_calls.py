@@ -17,8 +17,6 @@ it polls for both, for a limited time. If middleware takes longer, the error is 
 see the other call's result.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field

@@ -15,8 +15,6 @@ If no call fits, the run stops with a mismatch. A wrong swap would give a call t
 cases are left to that mismatch too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from osprotocol._lifecycle.positions import group_of

@@ -16,8 +16,6 @@ Old releases only: each digest has a *legacy* form, as release 0.2.0 computed it
 two are equal unless the content has a value such as a data frame, whose legacy digest depends on a library's version.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ A callee is a workflow or a task, perhaps wrapped in `functools.partial`. `ctx.m
 unwrap the callee for `context.py`, and explain the common mistakes in passing one.
 """
 
-from __future__ import annotations
-
 from typing import Any, NoReturn
 
 from osprotocol._runtime.calls.describe import unwrap_partial

@@ -4,8 +4,6 @@ A loop such as ``while ctx.now() < deadline: await ctx.sleep(1)`` never ends und
 without any sign of the cause, so the run's log gets a warning with the fix.
 """
 
-from __future__ import annotations
-
 from osprotocol._foundation.clock import frozen_now
 from osprotocol._runtime.core.claim import Claim
 

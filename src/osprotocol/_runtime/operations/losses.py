@@ -4,8 +4,6 @@ A loss is a way in which a value comes back changed after it is written as JSON 
 loses an attribute. The code only ever gets the value that was read back, so its author should know.
 """
 
-from __future__ import annotations
-
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._values.serialization.losses import check_losses
 from osprotocol._values.serialization.roundtrip import Loss

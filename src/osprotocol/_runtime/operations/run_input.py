@@ -5,8 +5,6 @@ know. Either the fields are newer than the code, as during a rolling deploy, or 
 never dropped silently: the run goes to a worker that may know them, a person is asked, or the log gets a warning.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any, Final, NamedTuple
 

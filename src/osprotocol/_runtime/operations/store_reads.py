@@ -7,8 +7,6 @@ one calls a callback, and one suspends a branch.
 A *large value* is stored apart from its record, whose text has only a placeholder until the value is loaded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, TypeVar

@@ -9,8 +9,6 @@ The worker calls `dump_call`, and the step process passes the result to `load_ca
 outermost wrapper and all that it wraps, from the outside in; see `decorator_layers_at`.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import pickle

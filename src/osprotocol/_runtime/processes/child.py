@@ -10,8 +10,6 @@ and codecs work as they do in a thread.
 (`interrupter.py`) raises that exception in the function, or cancels an async function.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import io

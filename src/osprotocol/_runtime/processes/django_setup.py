@@ -4,8 +4,6 @@ A module with Django models cannot be imported before ``django.setup()``. So the
 `describe_django` with each call, and the step process passes it to `set_up_django` before its first import of a step.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Any, NamedTuple
 

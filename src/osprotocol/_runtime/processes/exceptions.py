@@ -10,8 +10,6 @@ the receiver call `_exception_class` to find the class, `_new_exception` to allo
 and `_fill_exception` to restore its state. Only a compiled class with its own ``__reduce__`` creates its object itself.
 """
 
-from __future__ import annotations
-
 import copyreg
 import importlib
 import io

@@ -7,8 +7,6 @@ when that closes. A thread could not do this, because it cannot act while C code
 A *step process* executes the steps with ``process=True``. The worker starts it in `process.py`.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import os
 import signal

@@ -6,8 +6,6 @@ under another name, as in `multiprocessing`, so that the code under its ``if __n
 again.
 """
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 import os

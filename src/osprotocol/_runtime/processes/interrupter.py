@@ -6,8 +6,6 @@ An async step is cancelled instead. The worker kills the process when the functi
 period.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import threading

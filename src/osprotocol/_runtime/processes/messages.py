@@ -7,8 +7,6 @@ Each message is a pickle, preceded by its length in eight bytes. Unpickling is s
 have the sockets.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import struct

@@ -12,8 +12,6 @@ Four socket pairs connect the two processes:
 - On *sigterms*, the process reports each SIGTERM instead of exiting (`sigterm.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

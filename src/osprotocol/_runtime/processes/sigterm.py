@@ -8,8 +8,6 @@ the step process starts.
 SIGTERM keeps its usual effect when the process sends it to itself, and in the children that a step forks.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import os
 import signal

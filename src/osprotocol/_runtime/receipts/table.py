@@ -8,8 +8,6 @@ step's result, and a later try that finds the receipt returns that result instea
 `with_sqlalchemy.py` calls `Receipt.claim`, then the step's function, and then `Receipt.complete`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 

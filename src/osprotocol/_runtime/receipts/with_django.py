@@ -4,8 +4,6 @@ The transaction also writes a *receipt*, a row with the step's result (`table.py
 returns its result without calling the function, so the step's rows are committed only once.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable

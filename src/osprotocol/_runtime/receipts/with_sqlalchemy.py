@@ -6,8 +6,6 @@ transaction, so autocommit and commits by the step itself are rejected. An async
 ``run_sync``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from functools import partial

@@ -12,8 +12,6 @@ cursor also holds three other facts about the pass: `awaits_hosts`, `declined_pa
 parts read them directly, and change them through the last three methods.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from osprotocol._lifecycle.positions import are_concurrent

@@ -8,8 +8,6 @@ knows which calls undo something, as ``unlock`` does and an alert does not. So t
 calls `cleanups_in_host` later, when hosted code repeats a failed step. A *call* here is a step or a child run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from osprotocol._lifecycle.positions import downstream_of, host_of

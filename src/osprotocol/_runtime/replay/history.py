@@ -22,8 +22,6 @@ A *late result* is one that a step returned after the run had stopped waiting fo
 at-most-once step is *in doubt* if it has started and its outcome is unknown, so that a person has to decide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from copy import copy
 from types import MappingProxyType

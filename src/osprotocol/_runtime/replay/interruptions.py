@@ -14,8 +14,6 @@ workflow's code by its declared version, if it has one, and a digest of its sour
 `ctx.patched`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 

@@ -11,8 +11,6 @@ The new run then simply rolls back again if it has to, as after a crash.
 `_engine/runs/reapproval.py` decides what becomes of the saga.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple

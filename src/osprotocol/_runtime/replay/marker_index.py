@@ -12,8 +12,6 @@ The numbers in a position alternate between operations and branches, also in a `
 the branch ``2.3``, which has the branch number 3 in the group or saga at ``2``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TypeVar
 

@@ -16,8 +16,6 @@ gets it. `history.py` defines the pools and the other attributes.
 - An *accept* is a person's answer that lets a record count for a call that differs from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from osprotocol._lifecycle.calls import ANSWERED

@@ -15,8 +15,6 @@ A *late result* is one that a step returned after the run had stopped waiting. T
 digests of the pieces of the arguments. An *old digest*, as release 0.1 wrote it, covers only the JSON of the arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from enum import IntEnum, auto
 from typing import Any, Literal, NamedTuple, TypeAlias

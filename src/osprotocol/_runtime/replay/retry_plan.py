@@ -18,8 +18,6 @@ operation for each saga (or *block*) that has rolled back.
 - A position is *pinned* if it must stay for a saga's sake, although it may be a dependent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from itertools import dropwhile
 from typing import Any, NamedTuple

@@ -13,8 +13,6 @@ record with its own position. For example, for a block at ``3``::
 Throughout, `recorded` is `History.recorded`, the records by position, and a block is identified by its position.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

@@ -21,8 +21,6 @@ Terms:
   whether any operation comes after ``p`` (`_lifecycle/positions.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 

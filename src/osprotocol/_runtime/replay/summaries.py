@@ -4,8 +4,6 @@ They count the events, and track pauses, the delivery of a cancel, and accepts. 
 a run may continue although its code differs from the journal. `reader.py` updates these summaries as it reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 from typing import NamedTuple

@@ -17,8 +17,6 @@ For example, the saga at ``2`` has called ``charge(7)`` at ``2.1.5``, and begins
 `_runtime/operations/requests/uncertain_calls.py` calls `take`, and records what was settled as `RepeatedCall` markers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

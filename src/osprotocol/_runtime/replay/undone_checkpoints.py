@@ -16,8 +16,6 @@ searches in this order, and the first reason ends the search:
 Throughout, `call` is the step with the checkpoint or, in a parent's journal, the child run that contains that step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import dropwhile
 from typing import NamedTuple

@@ -5,8 +5,6 @@ strings are stored in existing databases, so none may change. An *accept* is a p
 although its code differs from the journal.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.retries import DELAY_SKIPPED
 from osprotocol._lifecycle.state import Event

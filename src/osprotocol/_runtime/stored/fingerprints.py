@@ -31,8 +31,6 @@ fields in `IdentityFlags`, `IdentityDigests` and `IdenticalCall` is their stored
 flags and details, but a new fact does not belong here: see "Store a new fact" in ``STORAGE-FORMAT.md``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from itertools import compress

@@ -12,8 +12,6 @@ To add a marker, write its class, and add it to `Marker` and to `parse_marker` (
 `_MARKERS_WITHOUT_FIELDS`). Record it with `Journal.mark`, and find it in `History.markers`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import ClassVar, NamedTuple, TypeAlias
 

@@ -11,8 +11,6 @@ Runs and requests name people by address, and are not rewritten when it changes.
 account.
 """
 
-from __future__ import annotations
-
 import logging
 
 from osprotocol._lifecycle.eligibility import identity, name_key

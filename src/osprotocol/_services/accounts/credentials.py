@@ -3,8 +3,6 @@
 Only the hash is stored, so a copy of the database contains no usable token, session or link.
 """
 
-from __future__ import annotations
-
 import hashlib
 
 from osprotocol._foundation.clock import US_PER_S

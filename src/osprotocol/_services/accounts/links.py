@@ -5,8 +5,6 @@ without signing in. The secret is the ``code`` in the URL, and only its hash is 
 table with the confirmation codes of `slack.py`, and are distinguished by what is stored as the request id.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

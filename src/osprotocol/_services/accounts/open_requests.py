@@ -7,8 +7,6 @@ A *voter slot* is one approver's right to give one answer. A request has a *shor
 it. A *guard* is a rule that bars someone from answering, such as ``four_eyes``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple, TypeVar

@@ -5,8 +5,6 @@ The change itself is the `Reassign` command, which `decide` accepts or rejects f
 (`_store/quorum.py`) knows the current users, and who of them can answer a request.
 """
 
-from __future__ import annotations
-
 from osprotocol._client.responder import check_text
 from osprotocol._engine.views.lookup import find_request
 from osprotocol._lifecycle.commands import Reassign

@@ -5,8 +5,6 @@ sign-in, `find` and `touch` for HTTP requests, and `close` at sign-out. That mod
 idle for too long.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

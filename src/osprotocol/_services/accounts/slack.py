@@ -10,8 +10,6 @@ must confirm the account:
 The proof is a flag on the stored address, so removing the address also removes the proof.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

@@ -10,8 +10,6 @@
 A matching name or address alone never connects an account, because it may belong to another person.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ The table has one JSON list for each *owner*: the identity (normalized name) of 
 need them too.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from osprotocol._lifecycle.eligibility import identity, is_group

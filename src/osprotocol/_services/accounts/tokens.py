@@ -8,8 +8,6 @@ transaction. The record names `acting`, the person for whom a server handles the
 run is None, since no run is concerned.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Iterable
 from datetime import datetime

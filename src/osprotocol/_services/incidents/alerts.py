@@ -12,8 +12,6 @@ notification is an `OperatorProblem`.
 destination then sends its `due_notifications`, and calls `mark_notified` if that succeeds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple

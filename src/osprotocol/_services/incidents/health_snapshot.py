@@ -5,8 +5,6 @@ console, the metrics and `watch.py` read them often, so the cost must not grow w
 `take_health_snapshot` is the entry point.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ Incidents are not stored. `rules.py` derives them from the current state each ti
 explains each `IncidentKind`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, Literal

@@ -29,8 +29,6 @@ These are not incidents, on purpose:
 - An approver has no address, or stored data is damaged. ``osp doctor`` has its own checks for both.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace

@@ -5,8 +5,6 @@ Such a run is *silent*. This module also estimates how long its step usually tak
 run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import cache, partial
 from itertools import accumulate

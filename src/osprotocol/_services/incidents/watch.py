@@ -6,8 +6,6 @@ A *destination* is one address of a user or group in one channel, and can subscr
 the start or end of an incident is worth a message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Final

@@ -6,8 +6,6 @@ one owner's address in one channel, or a device for push notifications (`recipie
 addresses as the API shows them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from typing import Final

@@ -5,8 +5,6 @@ Otherwise a Slack message would keep offering its buttons after the request was 
 JSON setting, so each change takes a lock and rewrites it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ With Web Push, a browser subscribes at its vendor's push service, and gives the 
 encrypt with. This module stores those subscriptions, and `server/outbound/push.py` sends to them.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._foundation import limits

@@ -12,8 +12,6 @@ limits. An *incident* is a problem of the installation, such as a queue without 
 Its start and end have no rows in the outbox: the dispatcher asks its `IncidentSource` for them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable

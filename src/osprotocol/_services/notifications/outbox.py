@@ -16,8 +16,6 @@ its gap and its failures.
 A crash between the message and the commits after it repeats the message; nothing else does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial

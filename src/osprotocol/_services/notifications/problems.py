@@ -4,8 +4,6 @@ Problems have two sources. A failed run, or a run that needs attention, has a ro
 or end of an incident has no such row, and comes from an `IncidentSource` when a message is put together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 

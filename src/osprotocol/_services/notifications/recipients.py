@@ -11,8 +11,6 @@ An *approver* of a request is a name or group in its list. To answer, a user als
 who is *away* has named a *deputy* for all requests, whereas a *delegation* hands over a single request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext, suppress
 from functools import cached_property

@@ -6,8 +6,6 @@ failed top-level runs. To find these, the module follows the journal with a curs
 `update_subscription` whenever addresses change.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from osprotocol._lifecycle.policy import parse_policy

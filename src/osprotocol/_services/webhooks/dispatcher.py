@@ -5,8 +5,6 @@ are due, and records the results. `outbox.py` has the claims and the retry rules
 makes the HTTP requests. Each webhook has its own dispatcher, so a slow endpoint delays no other.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

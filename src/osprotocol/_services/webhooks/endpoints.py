@@ -5,8 +5,6 @@ Each matching event up to there has become a *delivery*, which stays in the outb
 `dispatcher.py` does the reading and sending.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Sequence
 from datetime import datetime

@@ -9,8 +9,6 @@ process *claims* a delivery by raising its `tries` and postponing it for a minut
 The `tries` also act as a fence: a failure or release from an expired claim changes nothing in the delivery's row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import compress
 from typing import Final, NamedTuple

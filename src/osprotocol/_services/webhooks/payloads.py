@@ -4,8 +4,6 @@ A payload has only ids, names, the status or outcome, and a link. No inputs, res
 way.
 """
 
-from __future__ import annotations
-
 from osprotocol._foundation.clock import to_iso
 from osprotocol._services.journal_cursor import EventHeader, read_event
 from osprotocol._services.webhooks.outbox import Delivery

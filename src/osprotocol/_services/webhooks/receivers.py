@@ -4,8 +4,6 @@ A receiver turns each signed HTTP request, a *delivery*, into a new run or into 
 only stores the receivers. `server/routes/receivers.py` and `server/inbound/` handle the deliveries.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from osprotocol._foundation.ids import check_name

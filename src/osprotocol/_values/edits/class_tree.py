@@ -16,8 +16,6 @@ list alone. The inner one has its two items, of which the first has label 0 (``C
 is ``ClassTree("", {0: ClassTree("Cat"), 1: ClassTree("Dog")})``. `to_tree` and `to_layout` convert between the two.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

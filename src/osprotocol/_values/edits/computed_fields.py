@@ -5,8 +5,6 @@ edit has only the JSON Schema, and so cannot recompute the field. Other approver
 items, so the field shows `PENDING` instead. `_lifecycle/edits.py` calls this module when it accepts an edit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -13,8 +13,6 @@ classes from the old tree to the new, and converts that back. `_keeps_class` dec
 `_origins_of_items` says which old item each item of a list was.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass

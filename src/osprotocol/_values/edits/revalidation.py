@@ -10,8 +10,6 @@ If `edited` has 121 too, the price was not touched, and becomes 110 again.
 The *parts* of a value are its items or fields, and an *atom*, such as a number, has none; see `inspection/kinds.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 from typing import Any

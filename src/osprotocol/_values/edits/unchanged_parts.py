@@ -9,8 +9,6 @@ lists by *position*, the index in a list or mapping, in which 0 or an empty dict
 `serialization/restoration.py` lists all kinds of notes. The note that names classes is left to `kept_classes.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from difflib import SequenceMatcher
 from itertools import zip_longest

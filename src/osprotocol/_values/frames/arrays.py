@@ -9,8 +9,6 @@ back unchanged. A `name` is a key of `_URL_PREFIX_BY_CLASS`. To support another 
 `_read` and `describe_difference`. `pandas_arrow.py` handles pandas values and Arrow tables.
 """
 
-from __future__ import annotations
-
 import sys
 from base64 import b64decode, b64encode
 from io import BytesIO

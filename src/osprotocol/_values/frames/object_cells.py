@@ -18,8 +18,6 @@ For example, ``(1, Decimal("2"))`` is ``["tuple", 1, ["Decimal", "2"]]``. No oth
 runs user code. `_encode` and `_decode` mirror each other, as do the two functions for library values.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from base64 import b64decode, b64encode

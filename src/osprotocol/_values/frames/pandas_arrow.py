@@ -15,8 +15,6 @@ a JSON object that says how to put them together. Stored values have these keys:
 inside functions, because plain Arrow tables (`write_table`, `read_table`) do not need it.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from typing import Any, Final

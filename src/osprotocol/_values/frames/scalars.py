@@ -15,8 +15,6 @@ A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f floa
 bytes and U string. Both libraries are optional, and are imported only to restore a scalar.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Callable

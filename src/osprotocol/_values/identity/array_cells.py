@@ -13,8 +13,6 @@ A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f floa
 and T and U string.
 """
 
-from __future__ import annotations
-
 import sys
 from math import isnan
 from typing import Any

@@ -8,8 +8,6 @@ change.
 `copies.py` calls `copy_of`. No library is imported here: if a value exists, its library is already in `sys.modules`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import Any

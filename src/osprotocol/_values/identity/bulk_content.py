@@ -16,8 +16,6 @@ Any change to `ContentReader` must be mirrored here; `tests/values/test_columns.
 `object_id`.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal

@@ -16,8 +16,6 @@ one class together, with compiled functions like `map`. Both ways must have the 
 of values, and ``exhaust(map(f, ...))`` is a loop that calls `f` in compiled code (`inspection/columns.py`).
 """
 
-from __future__ import annotations
-
 import copy
 import copyreg
 import sys

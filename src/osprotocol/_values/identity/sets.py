@@ -10,8 +10,6 @@ and everything below it reproduce the JSON that those releases would have writte
 A *record* is a model, a dataclass or the like, and the *parts* of a value are its items or fields.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar, copy_context

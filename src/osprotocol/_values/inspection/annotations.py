@@ -11,8 +11,6 @@ annotation does not affect the others. `_definition/signatures.py` works in two 
 `type_checking_names_in` does the same search for the fields of classes, on behalf of pydantic.
 """
 
-from __future__ import annotations
-
 import ast
 import builtins
 import inspect

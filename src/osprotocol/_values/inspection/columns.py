@@ -10,8 +10,6 @@ Columns are only a fast path. For values that do not fit, code raises `NotColumn
 item by item. ``tests/values/test_columns.py`` checks that both paths agree.
 """
 
-from __future__ import annotations
-
 import gc
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -13,8 +13,6 @@ kind needs a case wherever code dispatches on kinds, above all in `identity/cont
 `serialization/roundtrip.py`, `state/shallow_copies.py` and `tagged/data.py`.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from array import array

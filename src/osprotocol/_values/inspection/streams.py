@@ -8,8 +8,6 @@ step's first try, and the returned function before each further try. If that ret
 A *stream* is a file object (`IOBase`). Streams count as iterators; see `kinds.py`.
 """
 
-from __future__ import annotations
-
 import gc
 import inspect
 from collections.abc import Callable

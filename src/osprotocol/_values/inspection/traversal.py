@@ -6,8 +6,6 @@ helpers of `columns.py`. A *part* is an item or key of a container, or a field o
 dataclass; `kinds.py` defines these kinds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain, repeat

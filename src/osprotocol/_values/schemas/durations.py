@@ -4,8 +4,6 @@ The value's JSON Schema says which strings are durations. The *branches* of a pa
 that may describe it, such as the members of a union; see `reader.py`. An empty branch accepts anything.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 from functools import cache

@@ -8,8 +8,6 @@ The argument `root` is the whole schema, in which references are resolved. Refer
 followed. The ``x-`` keywords are ours, and `serialization/json_schema.py` writes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 from urllib.parse import unquote

@@ -7,8 +7,6 @@ There are two ways in. `with_binary_support` rewrites a declared type, so that p
 `as_utf8` is for the bytes in a value itself, which `Codec.write` (`codec.py`) may replace before pydantic sees them.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin

@@ -9,8 +9,6 @@ handled here. Anything else raises `NotColumnarError`, and `RoundTrip` then comp
 further columns, and calls itself for those, until only scalars and *atoms* (immutable values such as dates) remain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal

@@ -13,8 +13,6 @@ ones. `classes` are all the classes in a value before validation. `CompiledType`
 validators for the type, and the facts, such as `is_simple`, that let a check be skipped.
 """
 
-from __future__ import annotations
-
 import gc
 import math
 import re

@@ -14,8 +14,6 @@ description of a type, a tree of dicts that are called *nodes* here. A *record* 
 The last section converts the classes that pydantic does not know: `_converter` reads them, `to_json_data` writes them.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import sys

@@ -8,8 +8,6 @@ The functions from `serialize_json_field` on are those that `compiled_type.py` i
 validates or writes a value.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar

@@ -16,8 +16,6 @@ outermost dict, and `ITEMS_LABEL` ("*") for other containers. If the parts diffe
 each part's label. So ``[Cat(), Dog(), Cat()]`` has the layout ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1, 0]}}``.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import permutations

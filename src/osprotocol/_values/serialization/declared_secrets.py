@@ -10,8 +10,6 @@ shown.
 `MASK` in place of each secret. `_schema_of_masks` then describes where those texts are.
 """
 
-from __future__ import annotations
-
 from dataclasses import is_dataclass
 from functools import lru_cache
 from typing import Any

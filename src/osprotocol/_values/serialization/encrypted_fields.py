@@ -14,8 +14,6 @@ So a reversible change of notation in a string is applied although it encrypts n
 number is missed, which stores the number in clear.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Any
 

@@ -10,8 +10,6 @@ value's own JSON would hide: a field that a serializer encrypts, or one that is 
 A *record* is a model or a dataclass, and a `CompiledType` holds pydantic's serializer for a type.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any

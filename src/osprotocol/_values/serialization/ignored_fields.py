@@ -15,8 +15,6 @@ The *provenance* is the part of a value's type metadata that describes its *old 
 type which wrote the value. For a *received* value, a message or an answer, it is the type which first read it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import chain, islice, repeat

@@ -9,8 +9,6 @@ type accepts beyond its standard schema. Journals store digests of schemas witho
 change.
 """
 
-from __future__ import annotations
-
 from enum import Flag
 from types import SimpleNamespace
 from typing import Any, cast

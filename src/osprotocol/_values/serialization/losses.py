@@ -7,8 +7,6 @@ excluded from JSON, because the workflow would never see what its caller passed.
 `roundtrip.py` finds the losses, by comparing a value with what is read back from its JSON.
 """
 
-from __future__ import annotations
-
 import warnings
 
 from osprotocol._values.problems import shorten_problems

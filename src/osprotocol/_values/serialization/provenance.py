@@ -21,8 +21,6 @@ For example, ``[Cat(), Dog(), Cat()]`` has the layout ``{"*": {"Cat": {}, "Dog":
 `inspection/kinds.py` says which classes are records and containers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -7,8 +7,6 @@ A *core schema* is pydantic 2's description of a type, a tree of dicts called *n
 to `v1_class_of`, and replaces the validators of each one that it recognizes with `reject_v1_value`.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any, Final, NoReturn
 

@@ -16,8 +16,6 @@ fields, such as models) are compared part by part. All others are *leaves*: immu
 objects, which are not data, such as clients. `bulk_roundtrip.py` is a fast path that must find the same notes.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from datetime import UTC, date, datetime, time

@@ -8,8 +8,6 @@ A *record* is a model, a dataclass or the like, and the *parts* of a value are i
 is how errors name the value.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Collection

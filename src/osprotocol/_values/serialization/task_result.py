@@ -5,8 +5,6 @@ done, only because that value cannot be stored, would help nobody. An unwanted r
 replaced by None and reported as a loss.
 """
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Generator
 from typing import Any
 

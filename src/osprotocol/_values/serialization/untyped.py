@@ -15,8 +15,6 @@ is the same with substitutes for pandas' NaT and Timedelta, and `classes` are al
 is the variant for a receiver that declares no type either.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import is_dataclass

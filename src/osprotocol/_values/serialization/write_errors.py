@@ -9,8 +9,6 @@ on each part that may have failed there: arrays, callables, objects of unknown c
 `inspection/kinds.py` defines these kinds.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from pydantic_core import PydanticSerializationError

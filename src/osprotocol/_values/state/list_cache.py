@@ -8,8 +8,6 @@ For example, a list grows from 40 items to 41. The first 32 make two blocks, who
 other 9 are converted anew. A replaced item is noticed by identity, and ends the cached blocks there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import is_
 from typing import Any, Final, NamedTuple, TypeAlias

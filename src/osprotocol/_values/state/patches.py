@@ -30,8 +30,6 @@ data becomes a reference, ``{"$type": "at", "value": PATH}``, so it keeps its id
 ``content`` are written by `dump_tagged`, which makes no such references.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

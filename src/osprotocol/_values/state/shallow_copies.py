@@ -12,8 +12,6 @@ originals with their copies at once, in compiled code.
   are taken again for each snapshot, whose caller decides how much of a live object is tracked.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap, UserDict, UserList
 from collections.abc import Collection
 from io import BytesIO, StringIO

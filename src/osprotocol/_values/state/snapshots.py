@@ -13,8 +13,6 @@ A snapshot is not a deep copy. It has one `ShallowCopy` (`shallow_copies.py`) of
   `retake` *inherits* the unchanged sections instead of copying their holders again.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property, partial

@@ -15,8 +15,6 @@ and values are written as in `patches.py`. Stored steps have these forms:
     set      added, removed         the members that the step has added and removed
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import Decimal
 from functools import partial

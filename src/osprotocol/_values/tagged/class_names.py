@@ -4,8 +4,6 @@ A *tagged value* is JSON that names its class, as in ``{"$type": "shop.Order", .
 imports a module, so stored data cannot cause code to be loaded. Only loaded classes are found.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from typing import Any

@@ -29,8 +29,6 @@ Reading calls no constructor or validator of a container or record, and it never
 already loaded are found (see `class_names.py`).
 """
 
-from __future__ import annotations
-
 import math
 from collections import ChainMap, UserDict, UserList, defaultdict, deque
 from dataclasses import MISSING, fields, is_dataclass

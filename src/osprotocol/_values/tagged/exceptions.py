@@ -10,8 +10,6 @@ its parts, so they are written with the type tags of `data.py`. A part that cann
 and the rest of the exception is kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from types import GetSetDescriptorType, MemberDescriptorType

@@ -8,8 +8,6 @@ A *message* here is any of these three objects. `data.py` stores its data beside
 recognized by name, so neither library is imported.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from typing import Any

@@ -8,8 +8,6 @@ Each writer extends the one before: `TaggedWriter` (`data.py`) writes data, `Exc
 exceptions, and `ObjectWriter` adds plain classes. `ExceptionReader` reads what any of them has written.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._values.inspection.kinds import is_native, kind_of

@@ -20,8 +20,6 @@ A `TranscriptCall` (`transcript.py`) is a call as the conversation shows it. Its
 - ``directory``, ``mode``: the shell's directory and the permission mode (`modes.py`) at that time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import suppress

@@ -10,8 +10,6 @@ ours then gives the people's decision.
 that it returns. `Hooks.decision` is something else: what people have decided about the resumed call.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Any

@@ -6,8 +6,6 @@ input has the current mode, and `calls.py` stores it in the call's record throug
 process, `session.py` calls `recover` and then `restore`.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 

@@ -8,8 +8,6 @@ A *block* is one piece of a message: a text, a tool call or a result. The second
 any object, whose identity groups the parts of one draft, and `AgentStep.withdraw` takes that object.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from claude_agent_sdk import AssistantMessage, Message, StreamEvent, TextBlock, ToolResultBlock, ToolUseBlock

@@ -6,8 +6,6 @@ call. `session.py` makes `current_step().idempotency_key` return that value. The
 process of Claude connects to them again, so they may lose their state.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Iterable
 from contextvars import ContextVar

@@ -14,8 +14,6 @@ one response of the model. A call is *checked* once Claude has asked our hook ab
 has deferred it and it has no result. An *entry* is one line of the transcript.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

@@ -6,8 +6,6 @@ Claude's `total_cost_usd`, `model_usage` and `duration_api_ms` continue from the
 a `ResultMessage` start at zero. A *try* is one execution of a step; a crashed try leaves only transcript entries.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, replace
 from functools import reduce
 from typing import Any

@@ -14,8 +14,6 @@ user's own store, has what came before. It is also where a later turn looks, so 
 date.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -6,8 +6,6 @@ after a crash, it skips the tool calls that had finished, so their changes would
 `closures.py` finds the variables.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any

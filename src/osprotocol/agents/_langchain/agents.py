@@ -11,8 +11,6 @@ the conversation. It holds tool results back until middleware can no longer chan
 transcript for one execution of a node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from collections.abc import Awaitable, Callable, Iterator

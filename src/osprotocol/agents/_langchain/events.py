@@ -9,8 +9,6 @@ A *listener* is a callback handler that collects data for the workflow's code: a
 file, a *run* is LangChain's term for one call of a model or a tool, and not a workflow run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -15,8 +15,6 @@ A *turn* (`AgentTurn` in `agents.py`) watches the nodes and tool calls in one ca
 middleware around their tool calls get a turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, nullcontext

@@ -12,8 +12,6 @@ This module also fails the run if middleware would get around the policy: inner 
 check, or outer middleware by running the tool itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from typing import Any, NamedTuple

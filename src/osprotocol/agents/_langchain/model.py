@@ -9,8 +9,6 @@ A *sender* (`NodeSender` in `_langgraph/sending.py`) turns a model's output into
 *transcript* remembers what was sent, as one *draft* per response, so that middleware's changes can replace it.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from contextvars import ContextVar

@@ -9,8 +9,6 @@ After an ``interrupt()``, LangGraph runs the tool again from its start, which is
 (`_langgraph/keys.py`) links these steps, so that they have the same idempotency key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

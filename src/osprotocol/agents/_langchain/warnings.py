@@ -4,8 +4,6 @@ Such a call is not recorded, so each replay repeats it, with its cost and its ef
 callback handler for all LangChain calls in the process. Inside steps and outside runs, `warn` does nothing.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from contextvars import ContextVar

@@ -12,8 +12,6 @@ For example, a node asks "Pay 5?" and gets True. If it asks "Pay 7?" when it run
 A node that is a step runs inside `Answers.matching`; other nodes get there through `matching_nodes`.
 """
 
-from __future__ import annotations
-
 import copy
 import inspect
 import sys

@@ -10,8 +10,6 @@ versions. The *writes* of a checkpoint are the updates that tasks have made sinc
 from an earlier value, its *seed*, and the writes after that.
 """
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64decode, b64encode
 from collections import defaultdict

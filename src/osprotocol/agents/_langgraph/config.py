@@ -5,8 +5,6 @@ under private keys of ``config["configurable"]``, and has no hook for a call of 
 checks that the installed version has them, and patches the methods of `Pregel`, the class of all compiled graphs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar

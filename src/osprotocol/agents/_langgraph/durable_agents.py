@@ -5,8 +5,6 @@ state, and each key becomes a *channel* of the graph. So `Durable` (`agents/lang
 whose channel carries its options. `nodes.py` and `handover.py` read them from there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 

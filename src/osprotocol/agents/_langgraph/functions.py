@@ -3,8 +3,6 @@
 The function may be a `@step` with a limit, in which case its options apply to the step that the adapter makes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from inspect import getattr_static
 from typing import Any

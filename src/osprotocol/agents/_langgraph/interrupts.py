@@ -5,8 +5,6 @@ uses this module for all interrupts. `_langchain/graphs.py` uses it for an agent
 user's code could not resume.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from datetime import timedelta

@@ -13,8 +13,6 @@ what gets a name. Middleware that retries makes several invocations for one requ
 (`agents/_calls.py`) is stored in the journal while the step runs, so it survives a crash of that step.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Collection, Iterator

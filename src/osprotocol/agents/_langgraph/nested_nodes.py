@@ -4,8 +4,6 @@ LangGraph runs a synchronous node or tool in a thread, which asyncio cannot canc
 run to its end, with all its effects. So a LangChain callback raises before each further node of that graph.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -9,8 +9,6 @@ tasks. *Hosted code* runs in `ctx.host` outside any step, so a replay executes i
 identifies one invocation of a node in every pass (`location_of` in `steps.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from collections.abc import Callable, Iterator, Mapping, Sequence

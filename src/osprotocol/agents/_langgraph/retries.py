@@ -4,8 +4,6 @@ LangGraph still decides whether a node is tried again, but `nodes.py` gives it p
 waits with `ctx.sleep` before each further try, so a replay does not wait again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from langgraph.types import RetryPolicy

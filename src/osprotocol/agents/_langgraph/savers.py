@@ -5,8 +5,6 @@ But a replay skips the step, so the checkpoints would be missing. `NodeSaver` th
 stores the result of `writes_for_replay` with the step, and passes it to `replay_writes` on replay.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Coroutine, Sequence
 from typing import Any, TypeAlias

@@ -8,8 +8,6 @@ id]`` has the checkpoints, ``blobs[thread, namespace, channel, version]`` the va
 namespace, checkpoint id]`` what tasks have written. The thread id is always "".
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple

@@ -9,8 +9,6 @@ The base class `Transcript` (`agents/_transcript.py`) does the sending: `draft` 
 stream show a message in its place, and `fail` withdraws it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextvars import ContextVar
 from functools import partial

@@ -3,8 +3,6 @@
 `agents/_mcp_sessions.py` needs the server's session to warn when a run continues on a new one.
 """
 
-from __future__ import annotations
-
 import inspect
 from typing import Any
 

@@ -8,8 +8,6 @@ The node is a single step, so only two signs show that it has passed the point w
 and a person decides whether it continues.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

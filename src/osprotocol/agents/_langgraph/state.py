@@ -11,8 +11,6 @@ A *key* is the name of a field of the graph's state. An *update* is what a node 
 pydantic model, a ``record``, and an immutable scalar an ``atom``.
 """
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Callable

@@ -13,8 +13,6 @@ graph that the code calls inside its step. A *location* identifies a task in eve
 *transcript* and a *sender* (`sending.py`) stream the output of models. Start reading at `NodeStep.result`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterator, Sequence

@@ -9,8 +9,6 @@ report their results to `note_result` at once. `thread` is the call's `ThreadSav
 names a list of messages in the graph's state.
 """
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

@@ -8,8 +8,6 @@ also recorded, each with a *mark* that identifies the store object and the write
 new store object.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import AbstractContextManager

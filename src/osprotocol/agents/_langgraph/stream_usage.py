@@ -6,8 +6,6 @@ Some models, such as `ChatOpenAI` with a custom base URL, report no usage in a s
 checks `would_lose_usage` and does not make them stream.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextvars import ContextVar

@@ -12,8 +12,6 @@ must start from the state that the first pass saw, and must not append to the th
 *namespace* holds the checkpoints of one graph or subgraph; `checkpoints.py` has LangGraph's other terms.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -5,8 +5,6 @@ that retries or falls back, so it applies to single calls instead. `steps.py` wr
 `Durable` (`agents/langchain.py`) makes each call through `timed_call`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -7,8 +7,6 @@ state and the context. A later execution returns the recorded result and repeats
 `steps.py` puts a `NodeTools` into `node_tools` for each execution, and the copied graph calls its `invoke`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Adds the tokens and cost of LangChain model responses to the running step, so that they count for the budget."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any

@@ -5,8 +5,6 @@ else becomes a dict with a tag, such as ``{"langchain": "tuple", "items": [1, 2]
 `GraphCodec.load` must keep reading all of them.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields
 from typing import Any
 

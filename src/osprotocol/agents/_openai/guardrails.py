@@ -13,8 +13,6 @@ For each call, `tools.py` uses `earlier_rejection` first, `objection_to` after t
 output.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any, cast

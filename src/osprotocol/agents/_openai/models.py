@@ -8,8 +8,6 @@ In a proxy, `_target` is the real model or provider, and `_scope` is the state o
 scope's *transcript* remembers what was streamed, as one *draft* per response (`agents/_transcript.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import fields, replace
 from functools import partial

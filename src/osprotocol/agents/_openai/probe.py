@@ -5,8 +5,6 @@ run without approval, and again on every replay. A real call would reveal that t
 *probe*: an agent whose scripted model calls one empty tool of each kind.
 """
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import Context

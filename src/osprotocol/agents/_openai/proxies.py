@@ -8,8 +8,6 @@ gets the real value.
 `models.py` and `tools.py` register the fields, and `probe.py` checks that the interception works.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable

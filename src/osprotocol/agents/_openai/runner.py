@@ -11,8 +11,6 @@ A call of `Runner.run` in a workflow's code is one of three kinds:
 `scope_variable` holds one, the SDK's models and tools make steps; setting it to None turns that off.
 """
 
-from __future__ import annotations
-
 import functools
 from typing import Any, cast
 

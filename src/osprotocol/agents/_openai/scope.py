@@ -12,8 +12,6 @@ The policy's *rule* is to allow, deny or ask. The *verdict* is the rule as it wa
 (`agents/_calls.py`), which a replay follows. The *decision* is the final yes or no, after any approval.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterable, Mapping

@@ -4,8 +4,6 @@ A replay skips the calls that set up a server's session, such as a login. `agent
 a run continues on a new session, and this module shows it which session a tool uses.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from agents import FunctionTool, ToolOriginType

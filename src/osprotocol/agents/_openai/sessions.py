@@ -6,8 +6,6 @@ would add those items again. `_openai/runner.py` therefore passes the SDK a `Dur
 session, unless `durability_problem_of` objects. `agents/openai.py` calls `save_stopped` if the agent is cancelled.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

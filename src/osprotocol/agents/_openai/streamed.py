@@ -5,8 +5,6 @@ The SDK ends a streamed run whenever a tool needs an approval, and continuing ta
 puts the events on a queue, which the user's code reads through `stream_events`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, Literal

@@ -12,8 +12,6 @@ Start reading at `_FunctionToolProxy.__call__`. A call's *record* (`agents/_call
 what the policy and the guardrails have decided; the journal's records of its step are separate from that.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import inspect

@@ -5,8 +5,6 @@ that the SDK's runner creates. Importing this module registers the check. `_open
 its wrappers of `Runner`.
 """
 
-from __future__ import annotations
-
 import sys
 
 from osprotocol._runtime.adapters import watch_library_tasks

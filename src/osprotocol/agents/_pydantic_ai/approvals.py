@@ -22,8 +22,6 @@ pass. A *turn* is a model request with its tool calls. A *notice* tells the mode
 nobody can be asked, as in a step or outside a workflow.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

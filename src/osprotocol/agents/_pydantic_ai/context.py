@@ -6,8 +6,6 @@ step and `restore` around it. Changes to ``ctx.deps`` are tracked separately, by
 `agents/_hosted.py`. `metered`, in `_pydantic_ai/usage.py`, measures the usage that one step adds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

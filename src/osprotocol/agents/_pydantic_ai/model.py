@@ -8,8 +8,6 @@ run's `Transcript` (`agents/_transcript.py`), where each response is a *draft* t
 filter the text, so nothing is sent from here; `Durable` sends the whole response later.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager

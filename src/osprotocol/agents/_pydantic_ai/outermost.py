@@ -6,8 +6,6 @@ the model made it and each result as the model will get it, so it can record the
 (see `agents/_guards.py`). `Durable.for_agent` adds it to the agent.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Any

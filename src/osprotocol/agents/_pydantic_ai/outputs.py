@@ -6,8 +6,6 @@ usually has that name. It lacks it for `Choices` with actions, and for a union o
 chose. `_pydantic_ai/approvals.py` calls `function_of`.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

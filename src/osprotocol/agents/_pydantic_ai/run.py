@@ -5,8 +5,6 @@ One `Durable` serves every run of its agent, so it cannot keep this state itself
 not stored: each pass rebuilds it. Here a *turn* is one model request with its tool calls, numbered by ``ctx.run_step``.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any

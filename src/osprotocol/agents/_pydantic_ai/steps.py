@@ -16,8 +16,6 @@ time that they let it through is a *try*. `ContextChanges` stores what a step ch
 usage, and repeats that on replay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ notes the additions, and `_pydantic_ai/context.py` stores and repeats them. Sepa
 model response to the workflow run's budget.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

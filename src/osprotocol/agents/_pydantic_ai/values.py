@@ -5,8 +5,6 @@ named in `Durable.engine_spec`. The step then stores that data, or an error, wit
 hooks and user code the same Python types on replay as without `Durable`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -8,8 +8,6 @@ found on the stack too. If a release of Pydantic AI changes these frames, the wa
 affected.
 """
 
-from __future__ import annotations
-
 import inspect
 
 from pydantic_ai.agent import AbstractAgent, Agent

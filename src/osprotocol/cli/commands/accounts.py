@@ -8,8 +8,6 @@ absent user. `audit_export.py` adds `osp audit export`. The docstrings of the co
 standard error, and `clean` escapes control characters. For a user or a token, `workflows=None` means all workflows.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from typing import Annotated

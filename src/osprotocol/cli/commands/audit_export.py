@@ -4,8 +4,6 @@ A `Decision` is one closed request with its votes. Unlike the other audit comman
 also works with the URL of a server. `_text/audit_files.py` has the two formats.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncIterator
 from datetime import datetime

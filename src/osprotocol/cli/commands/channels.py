@@ -4,8 +4,6 @@ A channel is a way to send notifications, such as a mail server. An address is a
 ``mail=ann@example.org``. This module has no command of its own; `osp serve`, `osp reach` and `osp user add` use it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

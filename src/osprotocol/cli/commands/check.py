@@ -5,8 +5,6 @@ without executing any step. This module provides the database file, imports the 
 workflow.
 """
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections import defaultdict

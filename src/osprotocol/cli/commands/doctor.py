@@ -11,8 +11,6 @@ A `Finding` is made of the check's name, the level and a text.
 To add a check of the second stage, yield it from `_client_checks`, with the tables that it reads.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator

@@ -4,8 +4,6 @@ The payload of a request only refers to its files, by their SHA-256 digest. The 
 the database or server, and saves it under a name that is not yet taken.
 """
 
-from __future__ import annotations
-
 import os
 from itertools import chain, count
 from pathlib import Path

@@ -4,8 +4,6 @@ Each row is a `Failure`: the runs of one workflow that failed for the same reaso
 --failure`` or ``osp retry --failure``.
 """
 
-from __future__ import annotations
-
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.platform import system
 from osprotocol._text.format import count

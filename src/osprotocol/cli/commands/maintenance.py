@@ -5,8 +5,6 @@ This module validates the options and prints the results. The client does the wo
 optional, so its modules are imported only after `require_postgres` has checked for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing
 from dataclasses import asdict, replace

@@ -5,8 +5,6 @@ the worker that executes the runs; with the URL of a server, it forwards the cal
 `server/agents/mcp.py`, and this module provides only the transport.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading

@@ -3,8 +3,6 @@
 The message goes either to one run (``--run``), or to all runs that wait for its name and key (``--key``).
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

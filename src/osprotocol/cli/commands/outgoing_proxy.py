@@ -3,8 +3,6 @@
 `osp serve`, `osp reach --test` and `osp webhook test` share it, because they call other systems.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Annotated
 

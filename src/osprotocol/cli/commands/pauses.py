@@ -4,8 +4,6 @@ Such a pause holds all runs of a queue or workflow, including those that start l
 `control.py`, pauses individual runs instead.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

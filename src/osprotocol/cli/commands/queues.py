@@ -5,8 +5,6 @@ one cause of work not happening, such as a workflow without a worker. `osp docto
 functions, `incident_line` and `incident_label`.
 """
 
-from __future__ import annotations
-
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.clock import SystemClock, to_datetime
 from osprotocol._services.incidents.incident import Incident

@@ -8,8 +8,6 @@ Without an owner, the command lists all owners. With an owner, it applies any ch
 owner's addresses or, with ``--test``, sends a test notification to each.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

@@ -4,8 +4,6 @@ An administrator uses it when a person has left and can no longer answer. It wor
 and prints a result for each request.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

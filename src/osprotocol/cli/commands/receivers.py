@@ -5,8 +5,6 @@ webhook either becomes a message to waiting runs or starts a run. These commands
 database, so they reject the URL of a server. Outgoing webhooks are in `webhooks.py`.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Annotated
 from urllib.parse import urlsplit

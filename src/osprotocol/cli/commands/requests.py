@@ -12,8 +12,6 @@ A command's parameter `request` is the id as it was typed. `seen` identifies the
 has read. `write` prints data to standard output, and `say` prints hints to standard error.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Annotated, Any
 

@@ -5,8 +5,6 @@ A plain `osp retry` only creates the new run, and leaves it to a worker. With ``
 class makes this process a worker, unless the URL is a server's, and displays the run until it ends.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._definition.queues import DEFAULT_QUEUE

@@ -11,8 +11,6 @@ paths:
 `schedules.py` and `retry_here.py` reuse `find_target`, and `schedules.py` also reuses `input_from`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple

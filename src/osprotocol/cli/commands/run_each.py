@@ -4,8 +4,6 @@ Each non-blank line is the JSON input of one run. All lines are validated before
 starts the runs; a worker executes them. `run.py` calls `start_each`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

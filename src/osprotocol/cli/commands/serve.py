@@ -5,8 +5,6 @@ Without a target, the process is not a worker. `_serve` then starts the HTTP ser
 a stop signal. `ConfigurableCommand` lets an ``OSP_`` variable set each option.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from datetime import timedelta

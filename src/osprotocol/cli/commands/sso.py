@@ -5,8 +5,6 @@ and passes their name in a header (``--proxy-user``). With either, ``--sso-role`
 declares its parameters with the types here, and passes their values to `sso_settings`.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Annotated, Any
 

@@ -5,8 +5,6 @@ terminal, `_TableView` redraws a table. In a pipe or with ``--json``, `_LineView
 changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING

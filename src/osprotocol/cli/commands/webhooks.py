@@ -5,8 +5,6 @@ edit the webhooks in the database, so they reject the URL of a server. Only ``te
 webhooks are in `receivers.py`.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -6,8 +6,6 @@ the tasks of a Celery application. `ConfigurableCommand` lets an ``OSP_`` variab
 `serve.py` and `mcp.py` reuse the options that are defined here.
 """
 
-from __future__ import annotations
-
 import gc
 import logging
 from collections.abc import Collection

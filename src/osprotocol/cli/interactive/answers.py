@@ -11,8 +11,6 @@ that text, ignoring case.
 `Follower` in `follow.py` calls `Answers.answer` for each open request.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from pathlib import Path

@@ -5,8 +5,6 @@ terminal. In this file, `schema` is the JSON Schema of the value at hand, and `r
 in which ``$ref`` is resolved.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any

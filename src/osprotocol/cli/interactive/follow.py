@@ -13,8 +13,6 @@ asks the user to answer a request. The *question* asks, after Ctrl-C, whether to
 - A second Ctrl-C exits at once, from the signal handler.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import suppress

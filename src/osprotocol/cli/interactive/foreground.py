@@ -8,8 +8,6 @@ With a database, this process is a temporary worker, and may therefore execute o
 the server's workers execute the run.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack

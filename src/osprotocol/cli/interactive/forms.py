@@ -11,8 +11,6 @@ and reject, which the graph receives as True and False. An *untyped* interrupt h
 question. `clean` makes a text from outside safe to print, and `say` prints to standard error.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import Any

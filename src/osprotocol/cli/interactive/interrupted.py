@@ -5,8 +5,6 @@ key, the command would start a second run and do the work twice. `_engine/views/
 unfinished runs count as interrupted, and `cli/commands/run.py` acts on the user's choice.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Any, NamedTuple
 

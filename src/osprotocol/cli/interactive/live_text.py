@@ -1,7 +1,5 @@
 """Prints the text that running steps stream, as it arrives, between the lines of the log."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol.cli.output import clean, write, write_piece

@@ -4,8 +4,6 @@ To clean up and undo its steps, a cancelled run must first be replayed. The usua
 has changed, so the replay may not match the journal, and the run then opens an attention request about the mismatch.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle.holds import is_about_mismatch
 from osprotocol.cli.interactive.follow import Follower
 from osprotocol.cli.output import clean, say

@@ -1,7 +1,5 @@
 """Reads lines from the terminal on the event loop, so that a pending prompt can be cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

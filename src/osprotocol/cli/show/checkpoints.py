@@ -3,8 +3,6 @@
 A checkpoint is a value that a step saves while it runs, so that its next try can continue from there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from osprotocol.cli.output import clean, short, to_json, write

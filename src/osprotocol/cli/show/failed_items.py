@@ -5,8 +5,6 @@ label. A fan-out stores that label in the details of the error, and for a loop i
 `show/run.py` calls `write_failed_items`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple

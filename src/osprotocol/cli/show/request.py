@@ -3,8 +3,6 @@
 The payload is never truncated, because this is where an approver reads it before voting.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -5,8 +5,6 @@ form fits on a screen or two: it summarizes or truncates long sections, and name
 *Facts* are ``name: value`` lines, of which `write_facts` omits the empty ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

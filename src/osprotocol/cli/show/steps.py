@@ -8,8 +8,6 @@ that still do not fit.
 shows that run's title and activity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -12,8 +12,6 @@ tasks a *context*. ``/a2a`` offers every workflow, and ``/a2a/WORKFLOW`` offers 
 for a run's status, such as ``TASK_STATE_WORKING``. A message's *parts* are its pieces of content.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -6,8 +6,6 @@ converted to what the request expects. `a2a.py` calls `check_message` first, and
 `answer_request`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

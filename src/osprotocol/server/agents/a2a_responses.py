@@ -7,8 +7,6 @@ In A2A, a run is a *task* and its outputs are *artifacts*. A `Part` is a piece o
 ``"parts"`` in the JSON are A2A's own pieces of a message or an artifact.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress

@@ -5,8 +5,6 @@ A workflow is a *skill* on the *agent card*, the document from which other agent
 each either ``{"text": ...}`` or ``{"data": JSON}``. `a2a.py` and `a2a_responses.py` send these objects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

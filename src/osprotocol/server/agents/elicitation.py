@@ -5,8 +5,6 @@ itself, or a URL, which it opens in a browser. A form can have only one level of
 sent as a link to their page in the console. `mcp.py` chooses between the two and sends them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -8,8 +8,6 @@ A *channel* is the way by which a vote arrives, here ``"mcp"`` or ``"a2a"``. An 
 user, so an approval accepts these channels only if it lists them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -12,8 +12,6 @@ This module puts that state into ids instead, so any server can handle any reque
 `mcp_mount.py` wraps the MCP server in `BackChannelMiddleware`, and `mcp.py` calls `BackChannel.ask`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress

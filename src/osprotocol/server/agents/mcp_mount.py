@@ -8,8 +8,6 @@ A request passes through the route `answer_client` (authentication), then `BackC
 clients), and then the SDK's *session manager*, which is its ASGI handler.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress

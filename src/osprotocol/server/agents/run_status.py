@@ -5,8 +5,6 @@ status. `message_of` renders it as text, for clients that read nothing else. Lan
 so they are part of the server's interface.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any

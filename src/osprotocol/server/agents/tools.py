@@ -5,8 +5,6 @@ optional MCP feature. `mcp.py` lists tools with `tools_of`, and dispatches a cal
 `workflow_of_tool`. Language models read the names, descriptions and schemas here, so they are part of the interface.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ authenticated caller), and removes secrets and hidden runs from the reasons. A `
 page stays fast for a run with a long journal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Generic, NamedTuple, TypeVar
 

@@ -8,8 +8,6 @@ a code, so a link grants nothing else.
 In this file, `Request` is an HTTP request, and `protocol.Request` is a run's request to people.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from fastapi import Depends, Request

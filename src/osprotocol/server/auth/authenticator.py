@@ -6,8 +6,6 @@ roles change. So `routes/events.py` checks with `Authenticator.make_rights_check
 `Authenticator.wait_for_rights_change` to end a stream that is idle.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -7,8 +7,6 @@ There are three checks:
 - `check_from_our_page` covers the forms that have no session and so no token: sign-in and answer links.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Collection

@@ -6,8 +6,6 @@ so that timing does not reveal user names. Hashing is slow and needs much memory
 `Passwords`, which limits how many hashes run at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import hmac

@@ -5,8 +5,6 @@ A `Principal` is the authenticated caller of a request. Its roles decide what it
 every workflow. Each route must declare a permission with `allow`, even if it is public; a test checks this.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any

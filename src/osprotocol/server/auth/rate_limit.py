@@ -6,8 +6,6 @@ separately, and their number is bounded so that an attacker cannot exhaust the m
 `_LIMITS` and call `RateLimiter.spend`.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import math
 from collections import OrderedDict

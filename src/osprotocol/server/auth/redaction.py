@@ -14,8 +14,6 @@ of the code loaded in this process are used as well. To *redact* a value is to r
 if nothing was masked, and `redact_request` relies on that.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple, TypeVar
 
 from pydantic import BaseModel

@@ -8,8 +8,6 @@ and how they ended, and to the runs that hold the slots of its concurrency limit
 whole is visible, and `redaction.py` masks secrets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 

@@ -17,8 +17,6 @@ change (see `engine.py`), and `readers.read` calls a function with a `Reader` of
 `redact_model` redacts a wire model, and `redact_any` chooses the right function by the value's type.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress

@@ -5,8 +5,6 @@ server of one database recognizes a session. A session ends at sign-out, `ABSOLU
 without a request. `Authenticator` calls `Sessions.find` for each request that has no token.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta

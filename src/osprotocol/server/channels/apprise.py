@@ -6,8 +6,6 @@ people wrote, so this module escapes the text for the service, and shortens it t
 the link.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Callable

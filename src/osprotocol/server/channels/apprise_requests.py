@@ -6,8 +6,6 @@ process, with a wrapper that acts only inside a `watch_requests` block. Import i
 ...)`, because the package ``requests`` comes with that extra.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

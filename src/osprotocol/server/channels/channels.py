@@ -6,8 +6,6 @@ links, has the message composed, and passes it to the channel's sender. An *answ
 person can answer a request without signing in, so it must not go where others can read it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final

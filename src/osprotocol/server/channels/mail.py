@@ -8,8 +8,6 @@ goes to another machine. `Channels` calls `MailSender.send` in a thread, and the
 `_log_in` in this order.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import smtplib

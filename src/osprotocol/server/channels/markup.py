@@ -5,8 +5,6 @@ run wrote could notify ``@everyone``, or hide a URL behind a harmless label. `ap
 functions a service needs.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

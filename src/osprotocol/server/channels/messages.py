@@ -11,8 +11,6 @@ people wrote through `sanitize`. Instants are microseconds since the epoch. A `R
 a request, whose `rules`, `responses`, `payload` and `answer` are JSON text.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import timedelta

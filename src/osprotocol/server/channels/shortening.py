@@ -4,8 +4,6 @@ A service or Apprise would cut a long message at its end, and the link would be 
 instead, and never a link. `apprise.py` supplies the function that says whether a message fits.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable
 from functools import partial

@@ -4,8 +4,6 @@ Python waits at exit for the threads of `asyncio.to_thread`, so a mail server or
 shutdown. It does not wait for daemon threads.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The pages are rendered on the server from Jinja templates, and work without Java
 says how to add one.
 """
 
-from __future__ import annotations
-
 from starlette.routing import BaseRoute
 
 from osprotocol.server.console import static_files

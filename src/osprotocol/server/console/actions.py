@@ -5,8 +5,6 @@ which of them it would accept. ``retry`` starts a new run from an ended one; ``r
 that is between two tries (`RunSnapshot.retrying`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from osprotocol._client.bulk import ACTION_BY_NAME, ActionName

@@ -4,8 +4,6 @@
 the console, which is the first segment of the path, such as ``runs`` in ``/runs/abc``. The module is pure.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 from urllib.parse import quote
 

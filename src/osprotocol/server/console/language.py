@@ -4,8 +4,6 @@
 the ``Accept-Language`` header, and is kept in a context variable so that it need not be passed through every call.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 from fastapi import Request

@@ -8,8 +8,6 @@ A preview has a budget of reads (`FOR_ONE_RUN`, `FOR_EACH_OF_MANY`). An action w
 offered anyway, and the engine decides when the button is pressed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

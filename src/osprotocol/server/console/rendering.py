@@ -5,8 +5,6 @@ inbox. The filters and global functions of all templates are registered on `envi
 search ``templates/`` before renaming one.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import datetime

@@ -4,8 +4,6 @@ The console keeps the state of a page in its URL, so that everything works witho
 of a list, the cursor of its current page, and which *sheet* (a modal dialog) is open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from urllib.parse import urlencode
 

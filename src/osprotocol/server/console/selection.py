@@ -5,8 +5,6 @@ Listing, counting and bulk actions all use this module, so they agree on which r
 absolute bounds such as ``endedAfter``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime, timedelta

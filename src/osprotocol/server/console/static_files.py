@@ -5,8 +5,6 @@ browsers may cache them forever: any change gives every file a new URL. Because 
 module can import another by its plain name, without a build step.
 """
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 

@@ -5,8 +5,6 @@ same commit as the new run. A repeated submission is then answered with the run 
 start form of a workflow and the *Run now* button of a schedule use this.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
 

@@ -3,8 +3,6 @@
 The files are untrusted, so only images are shown inline. Everything else is a download of an unknown type.
 """
 
-from __future__ import annotations
-
 from typing import cast
 from urllib.parse import quote
 

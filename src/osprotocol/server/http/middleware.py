@@ -17,8 +17,6 @@ token that may pass values to runs, or the URL of an incoming webhook; see `_max
 In ASGI, the *scope* is the dict that describes one request. Keys that begin with ``osprotocol.`` are this server's own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import logging

@@ -17,8 +17,6 @@ database for later clients with the same token. What a response keeps of its nes
 See docs/upgrading-from-0.1.md.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ declares its responses with `responses_of` and one of the tuples of errors here.
 bodies, permissions and the errors that all routes share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ Routes and pages work with paths that lack the prefix. `PrefixMiddleware` strips
 adds it to every link and redirect that reaches a client.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 from starlette.types import ASGIApp, Receive, Scope, Send

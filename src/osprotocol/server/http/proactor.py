@@ -5,8 +5,6 @@ during the accept, it closes the listening socket for good (a known bug in CPyth
 traceback and never finishes closing that connection. So `serve.py` runs `accept_forever` there instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

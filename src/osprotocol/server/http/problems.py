@@ -4,8 +4,6 @@ Such a *problem* has the error's stable code and its constructor arguments, the 
 raises the same exception. `error_handlers.py` and the middleware send these responses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from http import HTTPStatus
 

@@ -5,8 +5,6 @@ must not fill the memory. `middleware.py` has one `Spool`. It creates a `Spooled
 `append` for each chunk, and then calls `read` once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import tempfile

@@ -3,8 +3,6 @@
 `middleware.py` wraps each request in `joining_trace`, which sets the context variable `caller_context_override`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

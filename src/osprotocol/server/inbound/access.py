@@ -4,8 +4,6 @@ An endpoint is either a *receiver*, which an operator has registered under a nam
 created and which carries a token. `http/middleware.py` accepts a large body only for these.
 """
 
-from __future__ import annotations
-
 import hmac
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ Senders often declare the wrong content type or charset, so the content takes pr
 an object of its fields. `routes/receivers.py` calls `read_body`.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

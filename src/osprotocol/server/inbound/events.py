@@ -4,8 +4,6 @@ It extracts an event's name and id, answers *handshakes* (requests that only tes
 acknowledgement that each sender expects. `routes/receivers.py` calls these functions with the parsed body as `value`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

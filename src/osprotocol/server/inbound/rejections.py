@@ -4,8 +4,6 @@ Rejections are counted per *receiver*, which is a named endpoint at ``/webhooks/
 however many arrive, they cost at most one database write per second and one log line per receiver and hour.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from functools import partial

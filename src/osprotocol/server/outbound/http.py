@@ -8,8 +8,6 @@ The check is in `_CheckedBackend.connect_tcp` for a direct connection, and in `_
 Throughout this file, `private` says whether private and loopback addresses are allowed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import socket

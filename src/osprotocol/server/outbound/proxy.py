@@ -4,8 +4,6 @@ The server's calls to other systems, such as webhooks, Slack and single sign-on,
 that the proxy itself is reached over plain HTTP.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit

@@ -4,8 +4,6 @@ A message is encrypted for the browser (RFC 8291), so that its vendor's push ser
 this server's key (RFC 8292), so that nobody else can send to that browser.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Final

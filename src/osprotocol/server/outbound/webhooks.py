@@ -4,8 +4,6 @@ The dispatcher in `_services/webhooks/` decides what to deliver and when to retr
 each try. The headers follow the Standard Webhooks specification, so that an endpoint can verify the sender.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from types import TracebackType

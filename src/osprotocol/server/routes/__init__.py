@@ -4,8 +4,6 @@ Each module creates its router with `api_router`, and is listed in `server/app.p
 become the OpenAPI description, from which docs/http/ is generated.
 """
 
-from __future__ import annotations
-
 from fastapi import APIRouter
 from fastapi.routing import APIRoute
 

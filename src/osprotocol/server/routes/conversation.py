@@ -5,8 +5,6 @@ response is ``pending``, the client repeats the request with the same call id, a
 once. The ``notes`` fields carry type metadata; see `_values/notes_field.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Annotated, Any
 

@@ -8,8 +8,6 @@ A route's docstring is its description in the OpenAPI document. `principal` is t
 parameter checks the permission.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import accumulate
 from typing import Annotated

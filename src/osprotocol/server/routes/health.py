@@ -4,8 +4,6 @@ The two probes are public, so they return only a status and no details. `create_
 that the routes read from ``request.app.state``. The docstrings of routes and models appear in the OpenAPI document.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from fastapi import Request

@@ -4,8 +4,6 @@ A *message* is a value from outside that a workflow's code waits for, by name an
 all runs that wait for it. The docstrings of routes and models appear in the OpenAPI document.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from starlette.responses import Response

@@ -9,8 +9,6 @@ separately, so each gets its own key, derived from the request's. When an interr
 that were already done fail with `DuplicateRequestError`, and this module reports their current state instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial

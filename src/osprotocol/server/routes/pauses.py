@@ -4,8 +4,6 @@ A route's docstring is its description in the OpenAPI document. Declaring the pa
 permission.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from starlette.responses import Response

@@ -10,8 +10,6 @@ request calls the second function to rebuild it. Other writes use `acting_as`, w
 caller.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import AsyncIterator
 from typing import Annotated, Literal, TypeVar

@@ -7,8 +7,6 @@ Writes go through `execute_once` in `http/responses.py`. It calls its first func
 and its second to rebuild a response that was lost. A route's docstring is its description in the OpenAPI document.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import Request

@@ -9,8 +9,6 @@ succeed, or if the request is not authentic. A receiver recognizes repeats by th
 that the signature covers (see `signatures.py`). A route's docstring is its description in the OpenAPI document.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

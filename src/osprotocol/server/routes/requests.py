@@ -15,8 +15,6 @@ declaring that parameter checks the permission. Writes go through `execute_once`
 its description in the OpenAPI document.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Annotated, Any, Literal
 

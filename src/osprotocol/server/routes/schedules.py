@@ -9,8 +9,6 @@ to rebuild it. Only these functions look up the schedule, so that a repeated req
 the schedule has been deleted.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from starlette.responses import Response

@@ -4,8 +4,6 @@
 OpenAPI document. Declaring the parameter `principal` checks the caller's permission.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import Query

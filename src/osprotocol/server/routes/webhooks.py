@@ -7,8 +7,6 @@ Idempotency-Key and stores the response; the second function rebuilds a response
 not be stored there, so `_with_secret` adds it to the response afterwards.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from starlette.responses import Response

@@ -5,8 +5,6 @@ it. `console/pages/sso.py` calls `FlowCookies.begin` and `FlowCookies.store` whe
 `FlowCookies.find` and `FlowCookies.end` when the browser returns. There, a flow is called a *visit*.
 """
 
-from __future__ import annotations
-
 import hashlib
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ A token is accepted only if the provider has signed it, for this server and for 
 imports this module lazily, because the library ``joserfc`` comes with the optional extra ``sso``.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from joserfc import jwt

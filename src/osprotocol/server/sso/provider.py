@@ -10,8 +10,6 @@ person, in the ID token or from the provider's *userinfo* endpoint. A *gap* (`Mi
 groups may be missing, so that they count as unknown rather than empty. The *issuer* is the provider's own URL.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 from collections.abc import Mapping, Sequence

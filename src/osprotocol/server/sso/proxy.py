@@ -5,8 +5,6 @@ Any client can send such headers, so they are trusted only on connections from t
 to decide whether to trust ``X-Forwarded-For``.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import logging
 import re

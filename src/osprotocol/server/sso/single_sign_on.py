@@ -6,8 +6,6 @@ passes the account to `SingleSignOn.sign_in`, which finds or creates its user. T
 only `SingleSignOn`, which also exists if single sign-on is not configured.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

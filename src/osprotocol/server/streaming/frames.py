@@ -7,8 +7,6 @@ The hub (`hub.py`) wraps each event in an `EncodedEvent` and groups them in a `E
 that many streams (`stream.py`) can send the same events without encoding them again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -9,8 +9,6 @@ only certain workflows, the stream drops whole events with `Hub.visible_events`,
 with `Hub.scope_of`. A *cursor* is an event's position among the events of all runs, and the *head* is the newest.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing

@@ -9,8 +9,6 @@ A stream of a single run also sends the run's log lines and parts. A *chunk* is 
 *principal* is the authenticated caller. `frames.py` has the wire format.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import aclosing

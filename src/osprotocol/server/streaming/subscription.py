@@ -7,8 +7,6 @@ If the buffer overflows before `go_live`, the stream reads the dropped events fr
 afterwards, the client is too slow, and the stream ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from contextlib import suppress

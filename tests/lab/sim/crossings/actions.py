@@ -1,7 +1,5 @@
 """What operators do, alone and in bulk. An action waits for a run that allows it, and counts once it is accepted."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import timedelta

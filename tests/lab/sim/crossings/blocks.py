@@ -1,7 +1,5 @@
 """Puts the operations of a drawn program into blocks of `ctx.saga`, and gives them undos."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A step that saves checkpoints is an import: it puts numbered items into a table 
 tables of the code that they follow. The rules judge by those tables, and by what the steps have done and were told.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator

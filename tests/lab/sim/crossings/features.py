@@ -12,8 +12,6 @@
 | event | `story.py` | it strikes the run's worker or database before the run's end |
 """
 
-from __future__ import annotations
-
 import random
 
 from tests.lab.sim.crossings.actions import ACTIONS

@@ -1,7 +1,5 @@
 """The code of steps that save checkpoints. `checkpoints.py` has their rules."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator

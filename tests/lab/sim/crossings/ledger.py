@@ -1,7 +1,5 @@
 """The ledger of a world: it sees every effect and every event, and holds them against the rules."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Limits on the steps and tasks of a crossing: which release has which, and the rules of their waits."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Runs with a long import in each kind of surrounding code, and the people and faults that interrupt them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

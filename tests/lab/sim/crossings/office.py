@@ -1,7 +1,5 @@
 """The people who keep a world moving: they start runs, answer what runs wait for, and end every hold at last."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The operations of `ctx`: how programs of them are drawn, and the workflow code that executes those programs."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

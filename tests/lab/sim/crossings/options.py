@@ -1,7 +1,5 @@
 """The options of steps, tasks, workflows, starts and operations, each with how its value is drawn."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Collection
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Which pairs of features met, and how closely."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import combinations

@@ -1,7 +1,5 @@
 """The code of a world: steps, tasks and workflows with drawn options, in two releases that do not match."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A world whose programs are mostly blocks of `ctx.saga`, and whose operators aim at the blocks and their rollbacks."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 from functools import partial

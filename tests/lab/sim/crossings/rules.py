@@ -3,8 +3,6 @@
 They judge by effects, events and what callers were told, and call none of the product's own predicates.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What the ledger knows of runs and requests, from their events and from the effects of their steps."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """One world of crossings: its workers and people, its deploys, stops and restores, and its end."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress

@@ -4,8 +4,6 @@ Three witnesses have to agree: the workflow's code says how each block ended, th
 key, and the events say what was committed.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

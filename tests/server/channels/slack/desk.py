@@ -1,7 +1,5 @@
 """`Desk`: a server that uses a fake Slack, and looks for news when a test lets it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any

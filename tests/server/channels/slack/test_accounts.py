@@ -1,7 +1,5 @@
 """A Slack account votes for a user only after that user has proved to own it."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from urllib.parse import parse_qsl, quote, urlsplit
 

@@ -1,7 +1,5 @@
 """What messages in Slack show, and which have buttons."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Slack as `osp serve` uses it: a message, and a vote that comes back on the connection that the server opened."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Votes in Slack: whose they are, which count, and what everybody sees afterwards."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

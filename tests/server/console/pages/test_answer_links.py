@@ -1,7 +1,5 @@
 """Answering from a message: what the link in it opens, to whom, and how often."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

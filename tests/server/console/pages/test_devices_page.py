@@ -1,7 +1,5 @@
 """The console on a phone: what installs it, and the devices that show notifications."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol.server.console.pages.devices import device_name

@@ -1,7 +1,5 @@
 """One field that finds runs, workflows, people, pages and actions."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The inbox: what waits for whom, in which order, one after the other and many at once."""
 
-from __future__ import annotations
-
 import re
 
 from tests.server.console import questions

@@ -1,7 +1,5 @@
 """What is done to many runs from the list: what is offered, what is asked first, and what is said afterwards."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from typing import Any

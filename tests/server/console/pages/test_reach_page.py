@@ -1,7 +1,5 @@
 """Notifications in the console: a section of the settings, and a word on requests that reach nobody."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mailing import MailServer

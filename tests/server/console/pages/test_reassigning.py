@@ -1,7 +1,5 @@
 """People who leave, and guards without effect: on the pages and in the API."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol import Context, workflow

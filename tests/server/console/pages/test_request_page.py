@@ -1,7 +1,5 @@
 """The page of one request, as people without script use it."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

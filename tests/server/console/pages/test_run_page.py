@@ -1,7 +1,5 @@
 """The page of one run, as people without script use it."""
 
-from __future__ import annotations
-
 import html
 import re
 from typing import cast

@@ -1,7 +1,5 @@
 """Schedules in the console: what they start and when; run now, pause and resume."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Webhooks in the console, where admins find them: under Settings."""
 
-from __future__ import annotations
-
 from tests.server.console.reading import form_in
 from tests.server.security.world import world
 

@@ -1,7 +1,5 @@
 """The registry of workflows and the form that starts a run."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

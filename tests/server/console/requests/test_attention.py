@@ -1,7 +1,5 @@
 """What a run needs of those who look after it: it is theirs to decide, and no question to the people in the inbox."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol._lifecycle import commands as c

@@ -1,7 +1,5 @@
 """What a run has spent, and the question for more, on the pages."""
 
-from __future__ import annotations
-
 from osprotocol import Budget, Context, RunStatus, current_step, workflow
 from tests.server.console.reading import form_in, send
 from tests.server.console.visits import text_of

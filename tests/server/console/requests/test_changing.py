@@ -1,7 +1,5 @@
 """Approving with changes on the page of a request, as people without script do it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

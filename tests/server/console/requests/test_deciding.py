@@ -1,7 +1,5 @@
 """Groups, delegation and deputies on the pages, as people without script use them."""
 
-from __future__ import annotations
-
 from osprotocol import Context, workflow
 from tests.server.console.reading import buttons_in, form_in
 from tests.server.console.visits import text_of

@@ -1,7 +1,5 @@
 """Forms from JSON Schema: every kind of field, and back to exactly one value."""
 
-from __future__ import annotations
-
 import datetime as dt
 from decimal import Decimal
 from enum import Enum

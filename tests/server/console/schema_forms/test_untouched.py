@@ -1,7 +1,5 @@
 """A field that nobody touched keeps its exact value."""
 
-from __future__ import annotations
-
 import datetime as dt
 import re
 from decimal import Decimal

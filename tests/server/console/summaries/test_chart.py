@@ -1,7 +1,5 @@
 """Charts: the places of columns, and what people who do not see them are told."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """The line of a user's code in a traceback."""
 
-from __future__ import annotations
-
 import pytest
 
 from osprotocol import Context, Retry, step, testing, workflow

@@ -1,7 +1,5 @@
 """Today: what it says first, the reasons why runs failed, and retrying all of one reason."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from typing import Any

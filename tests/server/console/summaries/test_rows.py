@@ -1,7 +1,5 @@
 """What a line of a list says of a run."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """What a run's page reads of its history."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Which rows a timeline has."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """What a run's events say about its bars, attempts, pauses and clocks."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from osprotocol import Context, Retry, RunStatus, current_step, step, testing, workflow

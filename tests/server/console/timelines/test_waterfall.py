@@ -1,7 +1,5 @@
 """Where the bars of a waterfall lie."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

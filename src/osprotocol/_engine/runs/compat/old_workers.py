@@ -5,8 +5,6 @@ knows (see `_lifecycle/formats.py`), so a start that uses a newer feature needs 
 store a run as ready that this release would hold, which the claimer corrects with these functions.
 """
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import Any
 

@@ -9,8 +9,6 @@ If the arguments or the key of a limit contain a set, such a run may have other 
   Without it, runs with equal limit keys would get two queues and exceed their limit; see `with_queue_in_use`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._definition.parameters import digest_of_input

@@ -12,8 +12,6 @@ Checkpoints are rows outside the journal, which gets only a *marker*: a record w
 checkpoints to look for.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 from contextlib import suppress

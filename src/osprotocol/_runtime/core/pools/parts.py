@@ -23,8 +23,6 @@ An agent's adapter may send parts under a *draft*, which is any object, to withd
 reset, and the other parts again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque

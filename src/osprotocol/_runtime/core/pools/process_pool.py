@@ -14,8 +14,6 @@ A process ends in one of three ways. After the last two, the outcome of its call
 - *Killed* at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import logging

@@ -17,8 +17,6 @@ Events arrive on a reader thread of the process's `StepProcess`. The methods in 
 all others on the event loop. Only `kill` may be called from any thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import logging

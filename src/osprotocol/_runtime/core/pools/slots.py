@@ -9,8 +9,6 @@ ended. A released slot goes directly to a waiting step, so no new step can overt
 `Scheduler`, which stands for the run here. Only `waits_by_run` may be called from outside the event loop.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

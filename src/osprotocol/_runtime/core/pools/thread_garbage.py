@@ -6,8 +6,6 @@ row locks until the next collection. If all steps of the worker wait for those l
 collection would never come. So `threads.py` reports each retired thread to `collect_after`.
 """
 
-from __future__ import annotations
-
 import gc
 import threading
 from contextlib import suppress

@@ -26,8 +26,6 @@ Two rules keep work from getting stuck:
   needs no lock; see `_deliver_outcomes`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

@@ -5,8 +5,6 @@ again may wait for thousands of children, so the lookups of all its branches are
 adds each with `request_outcome`, `_send_batch` queries them together, and `_deliver_batch` calls their callbacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -18,8 +18,6 @@ If a gather stops the calling branch, the branch still waits for its child. If t
 is *withdrawn*: it is cancelled, and the branch waits for its cleanup.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 from functools import partial

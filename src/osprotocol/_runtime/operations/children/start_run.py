@@ -7,8 +7,6 @@ twice. ``step.completed`` follows with the same id, or ``step.failed`` stands al
 `start_run` replays a recorded outcome, reuses that of an earlier attempt, or starts the run with `_commit_start`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._lifecycle import commands as c

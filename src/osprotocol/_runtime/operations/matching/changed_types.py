@@ -12,8 +12,6 @@ Otherwise it only causes a warning. `check_type_change` is called after a stored
 loaded.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from osprotocol._runtime.calls.compare import AcceptAs, Difference

@@ -6,8 +6,6 @@ code and for the runtime's own attention requests. It passes each answer through
 branches receive their outcomes in the order in which those happened.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from functools import partial

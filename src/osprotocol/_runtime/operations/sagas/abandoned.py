@@ -15,8 +15,6 @@ A *block* is one ``async with ctx.saga()`` statement. For a block at position 3,
 a prefix such as ``3.1.``, and those of its rollback with ``3.2.``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property
 

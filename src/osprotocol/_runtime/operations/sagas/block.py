@@ -5,8 +5,6 @@ A *block* is one ``async with ctx.saga()`` statement. An *undo* is a compensatin
 again.
 """
 
-from __future__ import annotations
-
 import contextvars
 from dataclasses import dataclass, field
 from typing import NamedTuple

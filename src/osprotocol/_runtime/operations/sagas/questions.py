@@ -8,8 +8,6 @@ position in the rollback's branch, so its answer is replayed like any other outc
 the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Literal, NamedTuple
 

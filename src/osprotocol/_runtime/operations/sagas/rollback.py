@@ -18,8 +18,6 @@ function `next_position` only computes it.
 In the last two cases the code is *halted*: it never continues.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -14,8 +14,6 @@ outcome is delivered meanwhile. So no other branch can win a race between a bloc
 A *cancel* is that of the whole run. A *stop* is how a group ends one of its branches, such as the loser of a race.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from collections.abc import Callable

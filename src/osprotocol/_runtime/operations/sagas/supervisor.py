@@ -9,8 +9,6 @@ The attempt is also halted if a deploy has changed a block that was already roll
 its rollback finishes without its code (see `abandoned.py`).
 """
 
-from __future__ import annotations
-
 import itertools
 from contextlib import suppress
 

@@ -12,8 +12,6 @@ from other steps in three ways:
 steps calls them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import AbstractContextManager

@@ -5,8 +5,6 @@ hidden until something else has already gone wrong. `saga.py` raises an error fo
 warning of `LoopVariableDetector`.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from types import CellType, CodeType, FunctionType

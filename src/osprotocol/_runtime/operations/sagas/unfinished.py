@@ -14,8 +14,6 @@ a person about work that outlasts the *cleanup time*, which is the run's ``grace
 For a block at position 3, the body's positions start with a prefix such as ``3.1.``, and the rollback's with ``3.2.``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import NamedTuple

@@ -8,8 +8,6 @@ written to their journals, where the rollback finds them (`sagas/unfinished.py`)
 `step_try.py` calls `report_thread`, and the worker's completer calls `report_running_steps`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

@@ -6,8 +6,6 @@ ancestors. The request is then opened on the run that owns the exhausted budget,
 it. `start.py` calls `wait_for_budget`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from itertools import pairwise

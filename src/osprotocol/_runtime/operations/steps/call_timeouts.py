@@ -7,8 +7,6 @@ One step of an agent may make several calls, with a timeout that is meant for ea
 The *stop signal* is `current_step().cancelled`, the event that asks code in a thread to return.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar

@@ -6,8 +6,6 @@ journal, under the step's idempotency key. The step must not continue from it if
 `_runtime/core/pools/checkpoints.py` does the saving.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from osprotocol._foundation.clock import to_iso

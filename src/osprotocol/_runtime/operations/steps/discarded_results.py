@@ -14,8 +14,6 @@ There is one function for each moment at which this can become known:
 All three use the same text, so that the warning appears only once.
 """
 
-from __future__ import annotations
-
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.replay.history import History

@@ -18,8 +18,6 @@ An `Unwind` or the run's own `CancelledError` passes through the step, and gets 
 step's process: `_runtime/core/pools/session.py` ignores it if the function was told to stop, and otherwise it is kept.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple
 

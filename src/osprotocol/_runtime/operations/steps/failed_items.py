@@ -11,8 +11,6 @@ Old releases only: failures that releases up to 0.5.0 recorded get no note, beca
 notes on to a step, whose arguments must not change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -14,8 +14,6 @@ The record is called `info`. Besides the error's ``type``, ``message`` and ``tra
 - `SHARED_KEY`: the step's changes to objects that it shares with an agent (`sharing_codec.py`).
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import Any

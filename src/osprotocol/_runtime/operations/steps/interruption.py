@@ -9,8 +9,6 @@ before the worker does. So if a try's error `may_come_from_sigterm`, `step_try.p
 it judges the try.
 """
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import BrokenExecutor
 

@@ -9,8 +9,6 @@ of this.
 The queues themselves are in `_engine/runs/step_queue.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable

@@ -6,8 +6,6 @@ All workers must get the same text for the same key, because `limit.py` derives 
 waits.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from typing import Any

@@ -8,8 +8,6 @@ A *session* is the worker's handle on one step process (`ProcessSession` in `_ru
 *load* a step is to import its function there.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from osprotocol._foundation.tasks import start_task

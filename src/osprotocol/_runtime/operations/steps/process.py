@@ -5,8 +5,6 @@ the reply into a result or an exception, and the death of the process into a `St
 it on first use; the pool is in `_runtime/core/pools/process_pool.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Callable

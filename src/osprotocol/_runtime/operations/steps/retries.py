@@ -12,8 +12,6 @@ Each delay is journaled as a ``step.retrying`` record, so that it survives parki
 - The idempotency key, unless it derives from the position; and after the first failure, an excerpt of the arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial

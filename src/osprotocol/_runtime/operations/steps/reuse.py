@@ -15,8 +15,6 @@ Two pools have the records that lost their position in a retry: `History.reusabl
 Each ``pass_boundary(durable=False)`` here waits until the replay has caught up, but not for a commit.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from osprotocol._introspection.cleanup import is_before_handler

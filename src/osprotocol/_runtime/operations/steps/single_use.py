@@ -14,8 +14,6 @@ variables, which a replay is not expected to restore. `scope.name_of` finds an o
 directly in one; `scope.reaches` and `identity.is_shared` also find objects deeper inside.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable
 from functools import cached_property, partial

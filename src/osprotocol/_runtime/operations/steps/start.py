@@ -13,8 +13,6 @@ Two cases need a commit just before the function is called (`_commit_start`):
   `FirstStep` is set to `WAITS` and later to `BEGUN`, so that the next worker knows whether the run can still expire.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 

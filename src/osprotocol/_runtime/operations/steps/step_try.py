@@ -19,8 +19,6 @@ would be held against the branch's next step. Each call takes back one cancel, i
 - An undo is withdrawn: `Branch.end_withdrawal`, before the next undo.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import sys

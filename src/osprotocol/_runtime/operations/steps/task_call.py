@@ -9,8 +9,6 @@ To *describe* a call is to compute the digest by which a later pass recognizes i
 in the arguments. The *full* digest also identifies the function and what it captures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import copy_context
 from typing import Any

@@ -9,8 +9,6 @@ once if other code has blocked the event loop past the deadline of an async step
 for `call_timeouts.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from osprotocol._definition.options import StepOptions

@@ -11,8 +11,6 @@ not do: a run that is deleted and started again can have the same id, and so can
 The engine calls `check_declared_transactions` separately, to report a wrong option before any step uses it.
 """
 
-from __future__ import annotations
-
 import functools
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ Django enters the command in two ways. A command line calls `Command.run_from_ar
 Django's argument parser. ``call_command("osp", ...)`` calls `Command.handle`.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -4,8 +4,6 @@ Every failure becomes a `CallError` with a reason for users. Nothing is retried 
 Slack rate-limits a method, further calls of that method fail without a request until the limit has passed.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from http import HTTPStatus

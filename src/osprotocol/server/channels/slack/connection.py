@@ -5,8 +5,6 @@ reading in a busy loop for half a minute. This subclass turns the empty read int
 after `require_extra("slack", ...)`.
 """
 
-from __future__ import annotations
-
 from ssl import SSLSocket
 from typing import Any, cast
 

@@ -9,8 +9,6 @@ Membership of a Slack channel grants no vote. The Slack account must be an addre
 and the vote is then checked like any other.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode

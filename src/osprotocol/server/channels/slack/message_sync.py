@@ -7,8 +7,6 @@ loop of `BackgroundService` calls `work`, which compares the state texts with th
 at one address (`_services/notifications/outbox.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final

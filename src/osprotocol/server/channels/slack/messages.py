@@ -9,8 +9,6 @@ and values that are set here.
 notification, and `interactions.py` replies to a button press with `rejection_modal` or a `notice`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 

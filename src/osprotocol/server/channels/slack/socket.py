@@ -5,8 +5,6 @@ threads of its own. This module acknowledges each *interaction* (a button press 
 handles it as a task on the event loop. `server/serve.py` enters `voting_in_slack` for as long as the server runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

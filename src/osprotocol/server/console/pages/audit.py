@@ -7,8 +7,6 @@ number. One download has the entries as they are; the other has only the decisio
 directly must pass `principal.workflows` itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from typing import Annotated, Literal
 

@@ -9,8 +9,6 @@ that match a filter. Every stage posts to `steer_many`, and hidden fields carry 
    ``static/portions.js`` submits at once.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

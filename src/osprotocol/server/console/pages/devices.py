@@ -5,8 +5,6 @@ browser and posts them here. The list is a section of the settings page, and has
 results. `server/outbound/push.py` needs the extra ``push``, so it is imported inside the functions.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final
 
 from fastapi import Request

@@ -4,8 +4,6 @@ Runs are searched in the database, with a timeout. Everything else is a `SearchL
 memory. Each user finds only what their permissions allow.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Annotated, NamedTuple

@@ -8,8 +8,6 @@ rejects several requests at once.
 display to one user. A request's ``seen`` identifies its version, so that a vote counts only for what was shown.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime
 from typing import Annotated, Any, NamedTuple

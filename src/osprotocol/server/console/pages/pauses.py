@@ -3,8 +3,6 @@
 It has no page of its own: the buttons are on the Today page and on the pages of workflows.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Literal
 

@@ -4,8 +4,6 @@ Users add, remove and test their own addresses, and admins those of any *owner* 
 a section of the settings page, and has a page of its own for errors and test results.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from fastapi import Request

@@ -4,8 +4,6 @@ It is for requests that would otherwise be stuck, for example because their appr
 fields ``from`` and ``to`` (the two names), ``reason``, and ``request``, which limits the move to one request id.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Annotated

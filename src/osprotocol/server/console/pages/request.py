@@ -16,8 +16,6 @@ value of each, and "" for a missing one. It serves to read these fixed fields, w
 kind of request needs. `Permission.ANSWER` is the approvers' permission.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 from urllib.parse import quote, urlencode
 

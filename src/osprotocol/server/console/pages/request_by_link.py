@@ -5,8 +5,6 @@ An *answer link* comes in a notification. Its secret code lets one user answer o
 routes are in `request.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 from urllib.parse import quote, urlencode

@@ -9,8 +9,6 @@ so event ``n`` is read with ``n - 1``.
 the type for its extra methods. ``request`` is the HTTP request, and ``open_requests`` are the run's requests to people.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Annotated, Any, Literal, assert_never
 from urllib.parse import quote

@@ -4,8 +4,6 @@ The engine can only return a range of lines, so filtering and paging happen here
 are the callers.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple

@@ -7,8 +7,6 @@ which to begin and a limit: ``(n - 1, 1)`` reads event ``n``, and ``(0, -1)`` re
 `state.engine` and `state.scoped` are the same `ScopedEngine`, which returns only what the user may see.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from typing import Any, NamedTuple

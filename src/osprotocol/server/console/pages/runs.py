@@ -4,8 +4,6 @@ The filters are query parameters, which `selection.py` turns into a `Filter`. Th
 to `bulk_actions.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Annotated

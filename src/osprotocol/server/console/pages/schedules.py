@@ -4,8 +4,6 @@ Each page puts a new random nonce, ``once``, into its "run now" forms. `Submissi
 key, so that a double click starts only one run. A *tick* is a time at which a schedule is due.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 from urllib.parse import quote, urlencode
 

@@ -6,8 +6,6 @@ The sections for push devices and notification addresses come from `devices.py` 
 or tokens, `notify_rights_changed` makes the open event streams check their permissions again.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Annotated, Any
 from urllib.parse import quote

@@ -7,8 +7,6 @@ The session cookie is ``SameSite=Strict``, so a browser omits it on a navigation
 redirects. In those cases, the page navigates once more by itself, with a ``Refresh`` header.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Annotated
 from urllib.parse import unquote, urlencode, urlsplit

@@ -5,8 +5,6 @@ parameters: ``member`` is the account's id in Slack, and ``proof`` is a code tha
 that user. Opening the link shows a form, and submitting the form confirms the account.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import Request

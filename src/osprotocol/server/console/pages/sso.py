@@ -5,8 +5,6 @@ response and opens a session. A *visit* is one such round trip. Its state, inclu
 is kept in a cookie (``server/sso/flow.py``). The protocol itself is in ``server/sso/provider.py``.
 """
 
-from __future__ import annotations
-
 import logging
 
 from fastapi import Request

@@ -5,8 +5,6 @@ retry those runs, and the open requests to people. This module reads the data fo
 top of the page come from ``summaries/overview.py``.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ secret is shown only once, so a form that creates one is answered with the page 
 The webhooks are stored by ``_services/webhooks/``.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 from urllib.parse import quote
 

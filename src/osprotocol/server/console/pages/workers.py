@@ -4,8 +4,6 @@ They show each worker's code, its capacity and the runs that it has claimed. The
 ``summaries/workers.py``.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import Request

@@ -11,8 +11,6 @@ The start form has two kinds of fields. The fields for the workflow's input are 
 - ``decision``: the button that was pressed, which is ``start`` or an edit of a list (see `Form.edited`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

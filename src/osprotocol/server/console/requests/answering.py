@@ -16,8 +16,6 @@ anything but the form's value, such as the reason, needs another error type.
 a person answer one request without signing in; `Principal.request` is then that request's id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

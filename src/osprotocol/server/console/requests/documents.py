@@ -5,8 +5,6 @@ A document is an attached file or a link, which JSON holds as an object with the
 the object's fields.
 """
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import quote, urlencode
 

@@ -7,8 +7,6 @@ and a wrong guess affects only the layout. Long parts are *folded*, which means 
 `_TEMPLATE_GLOBALS`, at the end of this file, lists what the template uses from here.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections import Counter

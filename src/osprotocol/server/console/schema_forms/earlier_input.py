@@ -4,8 +4,6 @@ The input is read as the current user sees it, so its secrets are redacted. Each
 leaves its field empty. Otherwise the new run would get the mask as its input.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

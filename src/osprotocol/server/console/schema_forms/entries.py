@@ -8,8 +8,6 @@ An input's name is a JSON pointer below ``v``: ``v/items/0/price`` holds the pri
 of a list's rows, and ``#zone`` holds a time zone.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

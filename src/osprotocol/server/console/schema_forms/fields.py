@@ -9,8 +9,6 @@ A route builds the form twice with the same initial value: without entries to re
 the submitted entries to parse it or show it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -10,8 +10,6 @@ raw text of their inputs) differ from what a browser would submit for the initia
 Python types.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ contain a file, or be too large to submit. Such a field falls back to the kind `
 for the whole form, and then `fit_to_value` for each field.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -12,8 +12,6 @@ keywords that osprotocol adds to schemas; see ``_values/schemas/reader.py``. A n
 in ``prefill.py``, ``entries.py``, ``parsing.py`` and the template ``_form.html``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final

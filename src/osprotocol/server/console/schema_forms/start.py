@@ -4,8 +4,6 @@ The route in ``pages/workflows.py`` calls `parse_run_options` for the form's fix
 fields that were generated from the workflow's input schema.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ An entry has an action, such as ``run.cancel``, and details that depend on the a
 add it to one of the two tables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -5,8 +5,6 @@ instead. Callers make a `Column` for each interval, usually with `columns_of`, a
 positions are percentages of the chart's width, and vertical positions are pixels.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ often only wraps the real cause, so `raised_at` looks for the user's own frame i
 guess, and a wrong guess only shows a less helpful line.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

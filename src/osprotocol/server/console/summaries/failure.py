@@ -4,8 +4,6 @@ The page of a run first calls `cause_of` to find the failed operation's `Bar`, i
 reads the event that ended that operation, and passes its data to `failure_of`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

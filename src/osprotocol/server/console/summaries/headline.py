@@ -5,8 +5,6 @@ can apply at once, and the order of the checks in `headline` decides which of th
 the run's operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -5,8 +5,6 @@
 one workflow in one queue, which a `QueueHealth` describes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime

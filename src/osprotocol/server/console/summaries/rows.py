@@ -4,8 +4,6 @@ The public functions are globals of the templates (see ``rendering.py``). `filte
 the current list, as (name, value) pairs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

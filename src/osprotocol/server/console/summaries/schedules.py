@@ -4,8 +4,6 @@
 applies: ``skip`` rejects the trigger, and ``cancel`` cancels the earlier run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

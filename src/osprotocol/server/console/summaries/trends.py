@@ -5,8 +5,6 @@ slower. All numbers are estimates from the sample in a `DurationHistory`. An hou
 ended, so 0 is the last 60 minutes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple, TypeVar

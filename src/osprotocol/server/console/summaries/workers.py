@@ -4,8 +4,6 @@ A *source version* is a digest of a workflow's code. Comparing source versions s
 the newest worker, for example during a deploy. A plain *version* is the one that a workflow's author declares.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

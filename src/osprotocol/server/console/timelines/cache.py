@@ -5,8 +5,6 @@ Reading ten thousand events takes half a second, and the page of an active run i
 number of bars measures its size. The server has one cache for all users, which ``pages/run.py`` reads.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from datetime import datetime
 

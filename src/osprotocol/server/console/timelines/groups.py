@@ -9,8 +9,6 @@ The bars of a group are its *members*. `Bar.state` is a run status, such as ``fa
 the run that an operation has started, such as a child run, and None for other bars.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

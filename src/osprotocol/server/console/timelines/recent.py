@@ -4,8 +4,6 @@
 user requests something that the last events do not have.
 """
 
-from __future__ import annotations
-
 from osprotocol.engine import Engine
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.console.timelines.timeline import Span, Timeline

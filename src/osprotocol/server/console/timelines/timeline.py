@@ -15,8 +15,6 @@ positions in two ways:
 - ``offered``: the result may be reused. The bar is *set aside*, and becomes current again if the result is reused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from copy import copy
 from dataclasses import dataclass, field, replace

@@ -12,8 +12,6 @@ the time axis. A *limit* is a concurrency or rate limit for which a step waits. 
 never a place in the journal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
