@@ -158,7 +158,7 @@ def members_of(found: type) -> dict[str, Any]:
     members = {}
     for name, member in () if issubclass(found, Options) else vars(found).items():
         function = _function_of(member)
-        is_ours = inspect.isfunction(function) and re.match(r"osprotocol\.(?!_compat)", function.__module__)
+        is_ours = inspect.isfunction(function) and function.__module__.startswith("osprotocol.")
         if is_ours and not name.startswith("_") and f"{found.__name__}.{name}" not in _FOR_THE_ENGINE:
             members[name] = member
         if base := _BASE_AFTER.get(f"{found.__name__}.{name}"):

@@ -40,7 +40,7 @@ METHODS = [
     f"{owner}.{name}"
     for owner in ("Client", "Context", "CurrentStep", "Execution")
     for name, method in inspect.getmembers(getattr(osprotocol, owner), inspect.isfunction)
-    if not name.startswith("_") and method.__module__ != "osprotocol._compat"
+    if not name.startswith("_")
 ]
 ALL_CALLS = sorted({*MAIN_CALLS, *METHODS})
 

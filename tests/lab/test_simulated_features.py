@@ -57,7 +57,6 @@ def _methods(owner: str, kind: type) -> dict[str, Callable[..., Any]]:
         for base in takewhile(lambda base: base is not Workflow, kind.__mro__)  # a task's starts are a workflow's
         for name, member in vars(base).items()
         if inspect.isfunction(member) and not name.startswith("_") and name not in _READS.get(owner, "").split()
-        if "_compat" not in member.__module__  # an old name of another method
     }
 
 

@@ -8,7 +8,6 @@ from prometheus_client.parser import text_string_to_metric_families
 from osprotocol import Context, Limit, RetryLater, step, task, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.http.old_clients import FIRST, SECOND, adapt
 from tests.server.security.world import World
 
 FACTS = []
@@ -172,13 +171,3 @@ async def a_person_who_sees_other_workflows_sees_no_limit(made):
     await made.add_token("scoped", "viewer", "viewer", workflows=["shown-mailer"])
     async with made.http("scoped") as http:
         assert "carrier" not in (await http.get("/api/v1/queues")).text
-
-
-@fact
-async def the_first_clients_get_none_of_the_new_fields(made):
-    run = await snapshot(made, await start(made, buyer, ["a", "a"]))
-    first, second = run.to_wire(), run.to_wire()
-    adapt(RunSnapshot, first, FIRST)
-    adapt(RunSnapshot, second, SECOND)
-    assert first["waitingOn"] == []
-    assert [wait.keys() & {"limit", "step", "reason"} for wait in second["waitingOn"]] == [set()]
