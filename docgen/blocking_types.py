@@ -23,7 +23,7 @@ PATH = Path(mirrors.__file__).with_suffix(".pyi")
 _MIRRORS = (
     ("ClientMirror(Mirror)", Client, BlockingClient),
     ("ExecutionRequestsMirror(Mirror)", ExecutionRequests, BlockingExecution),
-    ("ExecutionMirror(ExecutionRequestsMirror, Generic[R_co])", Execution, BlockingExecution),
+    ("ExecutionMirror[R](ExecutionRequestsMirror)", Execution, BlockingExecution),
     ("RequestMirror(Mirror)", Request, BlockingRequest),
     ("ScheduleMirror(Mirror)", Schedule, BlockingSchedule),
 )
@@ -32,16 +32,12 @@ _EXTENDED = ("schedule",)
 _EXAMPLE = re.compile(r"\n\nExample:\n    ```python\n.*?\n    ```", re.DOTALL)
 _HEAD = """# Written by `make docs` from the async classes. Do not edit.
 
-from typing import Generic, ParamSpec, TypeVar, overload
+from typing import overload
 from collections.abc import Iterator
 from osprotocol._blocking.handles import BlockingExecution, BlockingListing, BlockingRequest, BlockingSchedule
 from osprotocol._blocking.mirror import Mirror
 from osprotocol.protocol.request import Approval, Delegation, RequestKind, RequestStatus, Response
 {imports}
-
-R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
-T = TypeVar("T")
 """
 _OF_MODELS = """
     def to_wire(self) -> dict[str, Any]: ...
@@ -55,7 +51,7 @@ def stub() -> str:
     for head, source, written in _MIRRORS:
         module = ast.parse(inspect.getsource(sys.modules[source.__module__]))
         found = [one for top in module.body for one in (top.body if isinstance(top, ast.If) else [top])]
-        imports += [ast.unparse(one) for one in found if isinstance(one, ast.ImportFrom)]
+        imports += [ast.unparse(one).removeprefix("lazy ") for one in found if isinstance(one, ast.ImportFrom)]
         [definition] = [one for one in found if isinstance(one, ast.ClassDef) and one.name == source.__name__]
         names = members_of(source).keys() - (vars(written).keys() - set(_EXTENDED))
         body = "\n".join(_members(definition, names)).replace("\n", "\n    ")
@@ -82,7 +78,10 @@ def _members(definition: ast.ClassDef, names: set[str]) -> Iterator[str]:
             assert one.returns is not None
             returns = re.sub(r"\b(Execution|Listing|Request|Schedule)\b", r"Blocking\1", ast.unparse(one.returns))
             yield from (f"@{name}" for name in decorators)
-            head = f"def {one.name}({ast.unparse(one.args)}) -> {returns.replace('AsyncIterator', 'Iterator')}:"
+            generic = f"[{', '.join(map(ast.unparse, one.type_params))}]" if one.type_params else ""
+            head = (
+                f"def {one.name}{generic}({ast.unparse(one.args)}) -> {returns.replace('AsyncIterator', 'Iterator')}:"
+            )
             yield f'{head}\n    """{docstring_by_name[one.name]}\n    """'
 
 

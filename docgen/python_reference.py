@@ -91,7 +91,7 @@ _FOR_THE_ENGINE = {"Run.start_alone", "People.is_idle", "People.serve"} | {
     f"VirtualClock.{name}" for name in ("now", "call_at", "attach")
 }
 _VARIABLE = (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD)
-_TYPE_VARIABLES = re.compile(r"\[(?:T|R|R_co|Any|P, R|P, R_co|\.\.\., Any)\]")
+_TYPE_VARIABLES = re.compile(r"\[(?:T|R|Any|P, R|\.\.\., Any)\]")
 _UNTOLD = ("None", "Any", "R", "Self")
 _ATTRIBUTE = re.compile(r"^    (\w[\w, ]*): (.*(?:\n {5,}.*)*)", re.MULTILINE)
 

@@ -5,9 +5,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import NamedTuple, TypeVar
-
-T = TypeVar("T")
+from typing import NamedTuple
 
 
 class Plan(NamedTuple):
@@ -39,7 +37,7 @@ class Section(NamedTuple):
     missed: Sequence[str] = ()
 
 
-def in_turn(contenders: Sequence[T], round_number: int) -> list[T]:
+def in_turn[T](contenders: Sequence[T], round_number: int) -> list[T]:
     """The order of a round: each begins with another contender, so that drift meets all alike."""
     return [contenders[(round_number + offset) % len(contenders)] for offset in range(len(contenders))]
 

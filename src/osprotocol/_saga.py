@@ -3,16 +3,14 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from types import TracebackType
-from typing import ParamSpec, Self
-
-P = ParamSpec("P")
+from typing import Self
 
 
 class Saga(ABC):
     """The block of `Context.saga`. Its branches, and the functions that it calls, may share this object."""
 
     @abstractmethod
-    def undo(self, fn: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> None:
+    def undo[**P](self, fn: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Register a step that runs if the block does not end normally. Do not await this.
 
         Call it before the step that it undoes, so that it also covers a step that is interrupted. So the function must

@@ -1,12 +1,10 @@
 """`StepCodec`: how the results and errors of a step are stored, where JSON alone does not bring them back."""
 
 from abc import ABC, abstractmethod
-from typing import Any, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-class StepCodec(ABC, Generic[T]):
+class StepCodec[T](ABC):
     """Stores and restores what a step returns and raises. Pass one to ``@step(codec=...)``.
 
     You need it only for types that cannot be stored otherwise, such as the messages of an agent framework.

@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, Protocol, overload
 
 from osprotocol._current_step import CurrentStep as CurrentStep
 from osprotocol._definition.context_requests import ContextRequests
@@ -23,36 +23,27 @@ if TYPE_CHECKING:
 
     from osprotocol._run import Run
 
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
-T1 = TypeVar("T1")
-T2 = TypeVar("T2")
-T3 = TypeVar("T3")
-T_contra = TypeVar("T_contra", contravariant=True)
-R_co = TypeVar("R_co", covariant=True)
 
-
-class OneArgument(Protocol[T_contra, R_co]):
+class OneArgument[T, R](Protocol):
     """A workflow that can be called with one value."""
 
-    def create_run(self, item: T_contra, /) -> Run[R_co]:
+    def create_run(self, item: T, /) -> Run[R]:
         """See `Workflow.create_run`."""
 
 
-class _Partial(Protocol[P, R_co]):
+class _Partial[**P, R](Protocol):
     """A `functools.partial`, with the parameters that are left. Its `keywords` make the result type `Any`.
 
     Overloads could be exact, but would obscure a type checker's message for every wrong argument of a plain call.
     """
 
     @property
-    def keywords(self) -> Mapping[str, R_co]: ...
+    def keywords(self) -> Mapping[str, R]: ...
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> object: ...
 
 
-class Call(ABC, Generic[T]):
+class Call[T](ABC):
     """A call that the run has read with `Context.wait_for_call`. Answer it once, in the workflow's own code.
 
     Attributes:
@@ -118,9 +109,9 @@ class Context(ContextRequests):
         return None
 
     @overload
-    async def step(self, fn: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def step[**P, R](self, fn: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     @overload
-    async def step(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def step[**P, R](self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     @abstractmethod
     async def step(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Run a function as a step and return its result. A completed step never runs again in this run.
@@ -164,11 +155,11 @@ class Context(ContextRequests):
         """
 
     @overload
-    async def gather(
+    async def gather[T1](
         self, first: Coroutine[Any, Any, T1], /, *, return_exceptions: Literal[False] = False
     ) -> tuple[T1]: ...
     @overload
-    async def gather(
+    async def gather[T1, T2](
         self,
         first: Coroutine[Any, Any, T1],
         second: Coroutine[Any, Any, T2],
@@ -177,7 +168,7 @@ class Context(ContextRequests):
         return_exceptions: Literal[False] = False,
     ) -> tuple[T1, T2]: ...
     @overload
-    async def gather(
+    async def gather[T1, T2, T3](
         self,
         first: Coroutine[Any, Any, T1],
         second: Coroutine[Any, Any, T2],
@@ -187,11 +178,11 @@ class Context(ContextRequests):
         return_exceptions: Literal[False] = False,
     ) -> tuple[T1, T2, T3]: ...
     @overload
-    async def gather(
+    async def gather[T](
         self, *operations: Coroutine[Any, Any, T], return_exceptions: Literal[False] = False
     ) -> tuple[T, ...]: ...
     @overload
-    async def gather(
+    async def gather[T](
         self, *operations: Coroutine[Any, Any, T], return_exceptions: bool
     ) -> tuple[T | BaseException, ...]: ...
     @abstractmethod
@@ -214,7 +205,7 @@ class Context(ContextRequests):
         """
 
     @overload
-    async def map(
+    async def map[T, R](
         self,
         fn: OneArgument[T, R],
         items: Iterable[T],
@@ -224,7 +215,7 @@ class Context(ContextRequests):
         finish: bool = False,
     ) -> list[R]: ...
     @overload
-    async def map(
+    async def map[T, R](
         self,
         fn: Callable[[T], Awaitable[R]],
         items: Iterable[T],
@@ -234,7 +225,7 @@ class Context(ContextRequests):
         finish: bool = False,
     ) -> list[R]: ...
     @overload
-    async def map(
+    async def map[T, R](
         self,
         fn: Callable[[T], R],
         items: Iterable[T],
@@ -244,7 +235,7 @@ class Context(ContextRequests):
         finish: bool = False,
     ) -> list[R]: ...
     @overload
-    async def map(
+    async def map[T, R](
         self,
         fn: OneArgument[T, R],
         items: Iterable[T],
@@ -253,7 +244,7 @@ class Context(ContextRequests):
         return_exceptions: bool,
     ) -> list[R | BaseException]: ...
     @overload
-    async def map(
+    async def map[T, R](
         self,
         fn: Callable[[T], Awaitable[R]],
         items: Iterable[T],
@@ -262,7 +253,7 @@ class Context(ContextRequests):
         return_exceptions: bool,
     ) -> list[R | BaseException]: ...
     @overload
-    async def map(
+    async def map[T, R](
         self,
         fn: Callable[[T], R],
         items: Iterable[T],
@@ -307,7 +298,7 @@ class Context(ContextRequests):
         """
 
     @abstractmethod
-    async def run(self, workflow: Workflow[P, R] | _Partial[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, workflow: Workflow[P, R] | _Partial[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a workflow as a child run and return its result. Pausing or cancelling this run also affects the child.
 
         Example:
@@ -329,7 +320,9 @@ class Context(ContextRequests):
             InvalidOptionError: the workflow has an idempotency key, which child runs cannot have.
         """
 
-    async def start(self, workflow: Workflow[P, Any] | _Partial[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
+    async def start[**P](
+        self, workflow: Workflow[P, Any] | _Partial[P, Any], /, *args: P.args, **kwargs: P.kwargs
+    ) -> str:
         """Start a run of a workflow or task and return its id, without waiting for it.
 
         The new run is not a child run: it continues no matter how this run ends. It has the workflow's options,
@@ -423,7 +416,7 @@ class Context(ContextRequests):
         """
         raise NotImplementedError
 
-    async def host(self, coroutine: Coroutine[Any, Any, T], /, *, key: str | None = None) -> T:
+    async def host[T](self, coroutine: Coroutine[Any, Any, T], /, *, key: str | None = None) -> T:
         """Run code that creates its own asyncio tasks, such as an agent framework, and return its result.
 
         In all of these tasks, `current_context()` returns this context, and its operations may run concurrently. After
@@ -459,7 +452,7 @@ class Context(ContextRequests):
         self, name: str, *, key: str | None = None, timeout: float | timedelta | None = None
     ) -> Any: ...
     @overload
-    async def wait_for_message(
+    async def wait_for_message[T](
         self,
         name: str,
         type: type[T] | TypeAdapter[T],
@@ -503,7 +496,7 @@ class Context(ContextRequests):
     @overload
     async def wait_for_call(self, name: str, *, timeout: float | timedelta | None = None) -> Call[Any]: ...
     @overload
-    async def wait_for_call(
+    async def wait_for_call[T](
         self, name: str, type: type[T] | TypeAdapter[T], *, timeout: float | timedelta | None = None
     ) -> Call[T]: ...
     async def wait_for_call(self, name: str, type: Any = Any, *, timeout: float | timedelta | None = None) -> Call[Any]:

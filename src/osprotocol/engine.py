@@ -19,7 +19,7 @@ from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
+from typing import Any, Literal, NamedTuple, Protocol, cast
 
 from osprotocol._definition.catalog import Catalog
 from osprotocol._foundation import limits
@@ -43,7 +43,6 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.workflow import OwnCode, Workflow, running
 
-T = TypeVar("T")
 ScheduleAction = Literal["pause", "resume", "delete"]
 
 
@@ -169,7 +168,7 @@ def page_size(limit: int, option: str = "limit") -> int:
     return limit
 
 
-async def every(read: Callable[[str | None], Awaitable[Page[T]]]) -> AsyncIterator[T]:
+async def every[T](read: Callable[[str | None], Awaitable[Page[T]]]) -> AsyncIterator[T]:
     """Yield the items of all pages. `read` returns the page at a cursor, and the first page for None."""
     cursor: str | None = None
     while True:

@@ -7,7 +7,7 @@ loop if the program has none. These modules are imported at first use, to keep `
 """
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, ParamSpec
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._blocking.forks import no_fork
 from osprotocol.task import Task
@@ -15,8 +15,6 @@ from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
     from osprotocol._blocking.client import BlockingClient
-
-P = ParamSpec("P")
 
 
 def blocking(*, detached: bool = False) -> BlockingClient:
@@ -53,7 +51,7 @@ def _shared_client(detached: bool) -> BlockingClient:
     return DetachedClient() if detached else BlockingClient()
 
 
-def start(workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
+def start[**P](workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
     """Start a workflow and return the run's id, for code without an event loop: ``blocking().start(...).id``.
 
     Example:

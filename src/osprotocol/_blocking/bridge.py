@@ -8,7 +8,7 @@ block, except `input_of`.
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._blocking.routes import current_route
 from osprotocol._client.current import connected, default_address
@@ -36,8 +36,6 @@ __all__ = [
     "waiting_runs",
     "worker_records",
 ]
-
-T = TypeVar("T")
 
 
 def has_address() -> bool:
@@ -87,7 +85,7 @@ async def input_of(client: Client, run_id: str) -> Any:
     return await run.read_value(start_event.large) if start_event.large else start_event.data["input"]
 
 
-def _read(query: Callable[[Reader, int], T]) -> T:
+def _read[T](query: Callable[[Reader, int], T]) -> T:
     """Call ``query(reader, now)`` on the database, outside any transaction of the caller, and return its result.
 
     Raises:

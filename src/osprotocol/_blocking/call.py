@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
@@ -29,8 +29,6 @@ from osprotocol._tracing.provider import caller_context
 from osprotocol.engine import acting, callback_starters
 from osprotocol.errors import BlockingCallError, EngineClosedError
 from osprotocol.workflow import running
-
-T = TypeVar("T")
 
 PROPAGATED_VARIABLES: Final[tuple[ContextVar[Any], ...]] = (
     running,
@@ -49,7 +47,7 @@ class LoopBlockedError(Exception):
     """The loop has not begun a call in time. The call was withdrawn, so it will never be executed."""
 
 
-class BlockingCall(Generic[T]):
+class BlockingCall[T]:
     """One call of an async function on another thread's loop. Create it in the caller, and then call `wait` once.
 
     Args:

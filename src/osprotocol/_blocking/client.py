@@ -8,7 +8,7 @@ imports modules and builds types.
 
 from collections.abc import Iterable
 from datetime import timedelta, tzinfo
-from typing import Any, Generic, ParamSpec, TypeVar
+from typing import Any
 
 from osprotocol._blocking import starts
 from osprotocol._blocking.forks import no_fork
@@ -23,11 +23,6 @@ from osprotocol.context import OneArgument
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.schedule import Overlap
 from osprotocol.workflow import Workflow
-
-P = ParamSpec("P")
-R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
-T = TypeVar("T")
 
 
 class BlockingClient(ClientMirror):
@@ -46,13 +41,13 @@ class BlockingClient(ClientMirror):
     # These methods read their arguments in the caller's thread. An argument may be lazy, like a queryset, or belong to
     # the caller's web request.
 
-    def create_run(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingRun[R]:
+    def create_run[**P, R](self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingRun[R]:
         """Create a run without starting it. Start it with ``run.start()``, or pass it to `schedule`."""
         check_workflow(workflow)
         with no_fork():
             return BlockingRun(self, workflow.create_run(*args, **kwargs))
 
-    def start(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingExecution[R]:
+    def start[**P, R](self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingExecution[R]:
         """Start a run with these arguments, and return its handle.
 
         Survives a crash: the run, once this returns. In a Django ``atomic()`` block: once the block has ended.
@@ -61,7 +56,7 @@ class BlockingClient(ClientMirror):
             run = Run(workflow, args, kwargs)
         return BlockingRun(self, run).start()
 
-    def start_many(self, workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[str]:
+    def start_many[T](self, workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[str]:
         """Start one run for each input and return the run ids in order. See `Client.start_many`."""
         with no_fork():
             runs = create_runs(workflow, inputs)
@@ -101,14 +96,14 @@ class DetachedClient(BlockingClient):
     _is_detached = True
 
 
-class BlockingRun(Generic[R_co]):
+class BlockingRun[R]:
     """A configured run that is not started, like `Run`. Nothing is stored before `start()`."""
 
-    def __init__(self, client: BlockingClient, run: Run[R_co]) -> None:
+    def __init__(self, client: BlockingClient, run: Run[R]) -> None:
         self.workflow, self.options = run.workflow, run.options
         self._client = client
         self._run = run
-        self._execution: BlockingExecution[R_co] | None = None
+        self._execution: BlockingExecution[R] | None = None
 
     @property
     def id(self) -> str | None:
@@ -120,7 +115,7 @@ class BlockingRun(Generic[R_co]):
         """The run's status; `pending` before the start."""
         return RunStatus.PENDING if self._execution is None else self._execution.status
 
-    def start(self) -> BlockingExecution[R_co]:
+    def start(self) -> BlockingExecution[R]:
         """Start the run and return its handle. A second call returns the same handle."""
         if self._execution is None:
             [self._execution] = self._client._store([self._run], is_many=False)

@@ -15,7 +15,7 @@ import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.new_handles import NewHandleQueue
@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._postgres.store import PostgresStore
 
-T = TypeVar("T")
 _BRIEF_WAIT_S: Final = 1.0
 """The longest time that the fast path waits for a result or for a read."""
 _PROGRESS_EVENTS: Final = ("run.started", "run.claimed", "step.completed")
@@ -71,7 +70,7 @@ class StartedRun:
             signal_by_run = cast("PostgresStore", store).signal_by_run
             signal_by_run[state.key] = weakref.ref(self._changed, partial(signal_by_run.pop, state.key))
 
-    async def attach(self, engine: Any, workflow: Workflow[..., T] | None) -> Execution[T] | None:
+    async def attach[T](self, engine: Any, workflow: Workflow[..., T] | None) -> Execution[T] | None:
         """Return an async handle that follows the run, or None if `engine` is not the engine that started it.
 
         Call this on the event loop. The handle begins with the state known here, so it works even if the run has since

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from contextvars import copy_context
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.mirror import Mirror, mirrored
@@ -41,14 +41,11 @@ from osprotocol.workflow import Workflow
 if TYPE_CHECKING:
     from osprotocol._blocking.direct import DirectStarter, StartedRun
 
-T = TypeVar("T")
-R_co = TypeVar("R_co", covariant=True)
 
-
-class BlockingExecution(ExecutionMirror[R_co]):
+class BlockingExecution[R](ExecutionMirror[R]):
     """The handle to a run, for code without an event loop. It has the members of `Execution`, without ``await``."""
 
-    def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R_co] | None) -> None:
+    def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R] | None) -> None:
         self._bound_route = route
         self._id = run_id
         self._workflow = workflow
@@ -63,12 +60,12 @@ class BlockingExecution(ExecutionMirror[R_co]):
         self._error: Exception | None = None
         """Set by `django/transactions.py` if a start that waited for a commit has failed. Using the handle then raises
         it."""
-        self._held: list[Execution[R_co]] = []
+        self._held: list[Execution[R]] = []
         """Empty, or the async handle. Freeing an async handle unregisters it from its engine, which only the loop may
         do, but any thread may free this object. So the route keeps this list, and empties it on the loop afterwards."""
 
     @staticmethod
-    def _from_async(execution: Execution[T], route: Route) -> BlockingExecution[T]:
+    def _from_async[T](execution: Execution[T], route: Route) -> BlockingExecution[T]:
         """Return a blocking handle for an async handle. Call this on the loop."""
         handle: BlockingExecution[T] = BlockingExecution(route, execution.id, execution._workflow)
         if execution._is_committed:
@@ -87,7 +84,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
     def _route(self) -> Route:
         return self._bound_route
 
-    async def _source(self, client: Client) -> Execution[R_co]:
+    async def _source(self, client: Client) -> Execution[R]:
         """Return the async handle for the run, and create it first if there is none for this client."""
         if self._error is not None:
             raise self._error
@@ -125,7 +122,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
             return RunStatus.PENDING
         return status
 
-    def result(self, timeout: float | timedelta | None = None) -> R_co:
+    def result(self, timeout: float | timedelta | None = None) -> R:
         """Wait until the run ends, and return its result.
 
         Args:
@@ -153,10 +150,10 @@ class BlockingExecution(ExecutionMirror[R_co]):
                 # Loading may import modules and build types, whose locks a child that is forked meanwhile would
                 # inherit.
                 with no_fork():
-                    output: R_co = self._workflow.output.load(started.result)
+                    output: R = self._workflow.output.load(started.result)
                 return output
 
-        async def result_on_loop(client: Client) -> R_co:
+        async def result_on_loop(client: Client) -> R:
             execution = await self._source(client)
             if timeout is not None:
                 # `await_result` does not wait. It registers this caller, so that a failure of the run is logged at INFO
@@ -274,7 +271,7 @@ class BlockingSchedule(ScheduleMirror):
         return repr(self._schedule)
 
 
-class BlockingListing(Generic[T]):
+class BlockingListing[T]:
     """One page of a list. A ``for`` loop continues through all later pages.
 
     Attributes:

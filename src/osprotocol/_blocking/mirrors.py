@@ -4,16 +4,12 @@
 a module of their own, for which `make docs` writes the stub `mirrors.pyi`.
 """
 
-from typing import Generic, TypeVar
-
 from osprotocol._blocking.mirror import Mirror
 from osprotocol._client.execution_requests import ExecutionRequests
 from osprotocol._schedule import Schedule
 from osprotocol.client import Client
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
-
-R_co = TypeVar("R_co", covariant=True)
 
 
 class ClientMirror(Mirror, of=Client):
@@ -24,7 +20,7 @@ class ExecutionRequestsMirror(Mirror, of=ExecutionRequests):
     """The members that `Execution` inherits."""
 
 
-class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co], of=Execution):
+class ExecutionMirror[R](ExecutionRequestsMirror, of=Execution):
     """Blocking versions of the members of `Execution`."""
 
 

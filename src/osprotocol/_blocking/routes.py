@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from osprotocol._blocking.background import background, temporary_background
 from osprotocol._blocking.call import BlockingCall, LoopBlockedError, call_soon, reject_own_loop
@@ -32,7 +32,6 @@ from osprotocol.workflow import OwnCode, running
 if TYPE_CHECKING:
     from osprotocol._blocking.direct import DirectStarter
 
-T = TypeVar("T")
 
 START_TIMEOUT_S = 5.0
 """How long a start waits for the connected client's loop to respond, before it uses the background client instead."""
@@ -52,7 +51,7 @@ lock, which blocks the whole thread, so the transaction could never commit.
 class Route(ABC):
     """A way to execute calls from the caller's thread on an async client."""
 
-    def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
+    def call[T](self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
         """Await ``function(client)`` on the client's loop, and return its result in the calling thread.
 
         `waits` says that the function returns only after a run has made progress, as when it waits for a result.
@@ -71,7 +70,7 @@ class Route(ABC):
         """Return a context manager that yields the client and keeps it connected. Use it on the client's loop."""
 
     @abstractmethod
-    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
+    def _wait_for[T](self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
         """Run an async function on the client's loop, and block until it returns."""
 
     def for_start(self) -> Route:
@@ -110,7 +109,7 @@ class BackgroundRoute(Route):
             return None  # These cases need the precautions of `_wait_for`.
         return background().direct(self.target)
 
-    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
+    def _wait_for[T](self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
         if waits and is_in_callback():
             advice = "use an 'async def' callback, or start a task that waits"
             raise BlockingCallError("to wait in a plain callback, which holds the event loop that runs need", advice)
@@ -138,7 +137,7 @@ class ConnectedRoute(Route):
         client: Any = self._connected.client
         yield client
 
-    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
+    def _wait_for[T](self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
         begin_timeout_s = START_TIMEOUT_S * _OTHER_CALLS_TIMEOUT_FACTOR
         try:
             return self._new_call(function).wait(begin_timeout_s)
@@ -148,7 +147,7 @@ class ConnectedRoute(Route):
                 "if that loop waits for this thread, let it use 'await asyncio.to_thread(...)'",
             ) from None
 
-    def _new_call(self, function: Callable[[], Awaitable[T]]) -> BlockingCall[T]:
+    def _new_call[T](self, function: Callable[[], Awaitable[T]]) -> BlockingCall[T]:
         """Return a call for the client's loop, or raise if that loop cannot serve the calling process or thread."""
         connected_client = self._connected
         if connected_client.process != os.getpid():

@@ -9,7 +9,7 @@ gets the id of "b" first. Inputs that are not a set keep their order throughout.
 """
 
 from collections.abc import Iterable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from osprotocol._values.identity.sets import in_order, unsorted_json_of
 from osprotocol.engine import Engine
@@ -32,11 +32,7 @@ class _PendingRun(Protocol):
     _index: int
 
 
-T = TypeVar("T")
-R = TypeVar("R", bound=_PendingRun)
-
-
-def in_key_order(runs: list[R], inputs: Iterable[Any]) -> list[R]:
+def in_key_order[R: _PendingRun](runs: list[R], inputs: Iterable[Any]) -> list[R]:
     """Return the runs sorted by input if `inputs` is a set, otherwise unchanged. `runs` has one run per input."""
     if not isinstance(inputs, set | frozenset):
         return runs
@@ -46,13 +42,13 @@ def in_key_order(runs: list[R], inputs: Iterable[Any]) -> list[R]:
     return [run_by_input[value] for value in in_order(inputs)]
 
 
-def in_caller_order(runs: list[R], items: list[T]) -> list[T]:
+def in_caller_order[R: _PendingRun, T](runs: list[R], items: list[T]) -> list[T]:
     """Reorder `items`, which has one item for each of `runs`, into the order of the caller's inputs."""
     places = sorted([(run._index, key_index) for key_index, run in enumerate(runs)])
     return [items[key_index] for _caller_index, key_index in places]
 
 
-async def store_runs(engine: Engine, runs: list[R], options: RunOptions | None) -> list[str]:
+async def store_runs[R: _PendingRun](engine: Engine, runs: list[R], options: RunOptions | None) -> list[str]:
     """Start runs, and return their ids in the order of `runs`."""
     inputs = [run._data for run in runs]
     try:

@@ -6,7 +6,7 @@ This file holds their public signatures and docstrings. `_runtime/operations/con
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 
@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
     from osprotocol.protocol.request import Approval
-
-T = TypeVar("T")
 
 
 class ContextRequests(ABC):
@@ -39,7 +37,7 @@ class ContextRequests(ABC):
         config: ApprovalConfig | ApprovalConfigDict | None = None,
     ) -> Approval: ...
     @overload
-    async def wait_for_approval(
+    async def wait_for_approval[T](
         self,
         message: str,
         *,
@@ -130,7 +128,7 @@ class ContextRequests(ABC):
         timeout: float | timedelta | None = None,
     ) -> str: ...
     @overload
-    async def wait_for_input(
+    async def wait_for_input[T](
         self,
         prompt: str,
         type: type[T] | TypeAdapter[T],

@@ -7,13 +7,10 @@ so that a module that is imported again replaces its own hooks instead of adding
 import inspect
 from collections.abc import Callable, Container, Mapping
 from traceback import walk_stack
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._definition.callables import qualified_name
 from osprotocol.errors import WorkflowDefinitionError
-
-S = TypeVar("S", bound=Callable[[Any], Mapping[str, object] | None])
-A = TypeVar("A", bound=Callable[[Any], Any])
 
 start_hooks: dict[object, Callable[[Any], Any]] = {}
 """The `@on_start` hooks, in the order of definition."""
@@ -28,7 +25,7 @@ The Django app (`django/_discovery.py`) assigns this, because some modules can b
 """
 
 
-def on_start(function: S, /) -> S:
+def on_start[S: Callable[[Any], Mapping[str, object] | None]](function: S, /) -> S:
     """Decorate a function that returns labels for each run that this process starts, such as the caller's tenant.
 
     It is called in the caller's thread, with the `Workflow`. Child runs, and the runs that a run starts, inherit the
@@ -62,7 +59,7 @@ def on_start(function: S, /) -> S:
     return function
 
 
-def around_step(function: A, /) -> A:
+def around_step[A: Callable[[Any], Any]](function: A, /) -> A:
     """Decorate a generator function that wraps each attempt of each step and task that this process executes.
 
     It gets the `CurrentStep`, and runs where the step does: in its thread, its process or its asyncio task. The

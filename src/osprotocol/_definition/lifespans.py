@@ -7,13 +7,11 @@ import inspect
 import logging
 from collections.abc import Callable
 from contextlib import asynccontextmanager, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._definition.callables import qualified_name
 from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol.errors import WorkflowDefinitionError
-
-F = TypeVar("F", bound=Callable[[], Any])
 
 factory_by_name: dict[str, Callable[[], Any]] = {}
 """For each lifespan of this process, in the order of definition, a function that creates its context manager."""
@@ -21,7 +19,7 @@ started_workers: set[object] = set()
 """One entry for each running worker that has already entered its lifespans, and so would miss a new one."""
 
 
-def lifespan(function: F, /) -> F:
+def lifespan[F: Callable[[], Any]](function: F, /) -> F:
     """Decorate a generator function that opens resources, yields once, and closes them.
 
     Every worker in this process runs it up to the ``yield`` before picking up any run, and runs the rest after its last

@@ -14,9 +14,7 @@ from typing import (
     TYPE_CHECKING,
     Any,
     Concatenate,
-    ParamSpec,
     Protocol,
-    TypeVar,
     overload,
 )
 from zlib import crc32
@@ -42,24 +40,19 @@ if TYPE_CHECKING:
     from osprotocol.codec import StepCodec
     from osprotocol.protocol.limit import Limit
 
-P = ParamSpec("P")
-Q = ParamSpec("Q")
-R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
 
-
-class Step(Protocol[P, R_co]):
+class Step[**P, R](Protocol):
     """A function decorated with `@step`. You can still call it like any function, except directly in a workflow."""
 
     __name__: str
 
-    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R_co:
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         """Call the function."""
 
     @overload
-    def __get__(self, instance: None, owner: Any = None, /) -> Step[P, R_co]: ...
+    def __get__(self, instance: None, owner: Any = None, /) -> Step[P, R]: ...
     @overload
-    def __get__(self: Step[Concatenate[Any, Q], R], instance: object, owner: Any = None, /) -> Step[Q, R]: ...
+    def __get__[**Q, R](self: Step[Concatenate[Any, Q], R], instance: object, owner: Any = None, /) -> Step[Q, R]: ...
 
     def with_options(
         self,
@@ -76,7 +69,7 @@ class Step(Protocol[P, R_co]):
         transaction: Callable[[], Any] | str | None = None,
         ignore_changes: tuple[str, ...] | None = None,
         limit: Limit | None = None,
-    ) -> Step[P, R_co]:
+    ) -> Step[P, R]:
         """Return a copy of the step with different options. Options that you omit do not change.
 
         Example:

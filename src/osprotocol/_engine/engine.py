@@ -14,7 +14,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._definition.catalog import Catalog
 from osprotocol._engine.backend import Backend
@@ -98,7 +98,6 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.workflow import Workflow, find_workflow, known_workflows
 
-T = TypeVar("T")
 _MAX_CACHED_KEYS = 1_000
 _STARTS_PER_COMMIT = 250
 
@@ -275,7 +274,7 @@ class EmbeddedEngine:
         lookup = self.readers.read(find) if may_read_all_ids else self.readers.read_small(find, needs=())
         return self._cache_key(await lookup)
 
-    async def _read_run(self, run_id: str, read: Callable[[Reader, int], T], query: str, *arguments: object) -> T:
+    async def _read_run[T](self, run_id: str, read: Callable[[Reader, int], T], query: str, *arguments: object) -> T:
         """Return `read(reader, key)` for a run. Its named `query` joins the lookup's round trip if the key is known."""
         self._check_open()
         # No run has the key 0, so for an unknown key the query in advance finds nothing, and `read` makes its own.
@@ -604,7 +603,7 @@ class EmbeddedEngine:
             async for items in item_batches:
                 yield items
 
-    def follow(self, follower: RunFollower[T]) -> AsyncGenerator[list[T]]:
+    def follow[T](self, follower: RunFollower[T]) -> AsyncGenerator[list[T]]:
         """Yield what a follower reads, until its run ends."""
         self.router.feed.ensure_active()
         listen = self.router.listeners.add
@@ -683,7 +682,7 @@ class EmbeddedEngine:
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
         return await self._aggregate(read_histogram, filter, columns)
 
-    async def _aggregate(self, aggregate: Callable[..., T], filter: Filter, columns: int) -> T:
+    async def _aggregate[T](self, aggregate: Callable[..., T], filter: Filter, columns: int) -> T:
         """Read an aggregate of the runs that match a filter, with the time divided into `columns` intervals."""
         self._check_open()
         dialect, now = self.store.dialect, self.clock.now()

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Generic, NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import new_code
@@ -40,12 +40,11 @@ from osprotocol._values.large import is_large, large_value_in, placeholder_for, 
 from osprotocol.engine import Acting, Message, Update, acting
 from osprotocol.errors import CallError, RunNotFoundError
 
-T = TypeVar("T")
 _MESSAGES_PER_CLEANUP = 50
 """A commit deletes one batch of old messages for each group of up to this many messages that it sends."""
 
 
-class _SendOutcome(NamedTuple, Generic[T]):
+class _SendOutcome[T](NamedTuple):
     """The outcome of storing one message, which `_after_sending` completes.
 
     Attributes:
@@ -136,7 +135,7 @@ class Messenger:
 
         return await self._commit(message, send)
 
-    async def _commit(
+    async def _commit[T](
         self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], _SendOutcome[T]]
     ) -> T:
         """Commit a message, and return the result that `send` has put into its `_SendOutcome`.
@@ -264,7 +263,7 @@ class Messenger:
         raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
 
 
-def _after_sending(transaction: Transaction, sent: list[_SendOutcome[T]]) -> list[tuple[T, bool]]:
+def _after_sending[T](transaction: Transaction, sent: list[_SendOutcome[T]]) -> list[tuple[T, bool]]:
     """Wake the runs that need newer code and delete old messages, once for all messages in a commit.
 
     Returns:

@@ -8,7 +8,6 @@ starts a run.
 from collections.abc import Callable
 from datetime import datetime
 from functools import partial
-from typing import TypeVar
 
 from osprotocol._engine.runs import creations, schedules
 from osprotocol._engine.views.schedules import schedule_info
@@ -18,8 +17,6 @@ from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.votes import check_person
 from osprotocol.engine import NewSchedule, ScheduleAction, acting
 from osprotocol.protocol.schedule import ScheduleInfo
-
-T = TypeVar("T")
 
 
 class ScheduleActions:
@@ -74,7 +71,7 @@ class ScheduleActions:
         # ``()`` declares no queries in advance, but lets the read share its round trips with other reads.
         return await self._worker.readers.read_small(describe, ())
 
-    async def _write_schedule(self, act: Callable[..., T], by: str) -> T:
+    async def _write_schedule[T](self, act: Callable[..., T], by: str) -> T:
         """Commit a person's action on a schedule, and return the result of ``act(transaction, by=..., actor=...)``."""
         self._check_open()
         check_person(by)

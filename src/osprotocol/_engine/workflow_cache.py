@@ -6,15 +6,14 @@ because an import can define more workflows at any time.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from osprotocol.workflow import Workflow, known_workflows
 
-T = TypeVar("T")
 Workflows = Mapping[str, Workflow[..., Any]]
 
 
-class WorkflowCache(Generic[T]):
+class WorkflowCache[T]:
     """Caches the result of `derive` until the workflows of this process change. Any thread may use it."""
 
     def __init__(self, derive: Callable[[Workflows], T]) -> None:

@@ -4,15 +4,14 @@ import asyncio
 import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from contextvars import Context
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakKeyDictionary
 
-T = TypeVar("T")
 _probe_by_loop: WeakKeyDictionary[asyncio.AbstractEventLoop, tuple[object, bool]] = WeakKeyDictionary()
 """For each loop, the task factory that `is_eager` last tested, and whether that factory is eager."""
 
 
-def start_task(
+def start_task[T](
     coroutine: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop | None = None, **options: Any
 ) -> asyncio.Task[T]:
     """Create a task whose code does not begin before this call returns, even if the loop's task factory is eager."""
@@ -52,7 +51,7 @@ async def cancel_all(*tasks: asyncio.Task[Any] | None) -> None:
 
 
 @types.coroutine
-def within(variables: Context, awaitable: Awaitable[T]) -> Generator[Any, Any, T]:
+def within[T](variables: Context, awaitable: Awaitable[T]) -> Generator[Any, Any, T]:
     """Await `awaitable` in the current task, but with the context variables of `variables`.
 
     This does by hand what ``await`` does, so that each resumption can go through `Context.run`: it passes each future

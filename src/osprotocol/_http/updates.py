@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import ValidationError
 
@@ -22,8 +22,6 @@ from osprotocol.protocol.events import Event
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-
-W = TypeVar("W", bound=Wire)
 
 METADATA_KEY = " annex"
 """The key under which `Transport` adds the type metadata of a response's user value to the parsed JSON.
@@ -103,7 +101,7 @@ def load_request(data: dict[str, Any]) -> Request:
     return apply_notes(load(Request, data), data)
 
 
-def load(model_class: type[W], data: dict[str, Any]) -> W:
+def load[W: Wire](model_class: type[W], data: dict[str, Any]) -> W:
     """Return a wire model from its JSON, ignoring at every depth the fields that a newer server has added."""
     field_names = _json_field_names(model_class)
     known_fields = {name: value for name, value in data.items() if name in field_names}

@@ -6,15 +6,12 @@ and the clients apply the same rule.
 """
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 from osprotocol._lifecycle.compat.old_interrupts import is_position_of_interrupt
 from osprotocol._lifecycle.schema import without_type_mark
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode
 from osprotocol.protocol.request import Request
-
-AnyRequest = TypeVar("AnyRequest", bound=Request | RequestState)
 
 
 def is_interrupt(request: Request | RequestState) -> bool:
@@ -48,7 +45,9 @@ def counts_as(request: Request | RequestState, kinds: tuple[str, ...]) -> bool:
     return request.kind in kinds or ("approval" in kinds and is_interrupt(request))
 
 
-def open_requests_for(requests: Iterable[AnyRequest], kinds: tuple[str, ...]) -> list[AnyRequest]:
+def open_requests_for[AnyRequest: Request | RequestState](
+    requests: Iterable[AnyRequest], kinds: tuple[str, ...]
+) -> list[AnyRequest]:
     """Return the open requests that an answer may be meant for, if the answer names no request.
 
     `kinds` are the kinds of request that the answer fits. A vote, which fits ``approval``, is taken to mean an

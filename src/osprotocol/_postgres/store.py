@@ -24,7 +24,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import psycopg
 from psycopg import errors
@@ -69,7 +69,6 @@ _MAX_TRIES: Final = 100
 """Each conflict means that another process made progress, so this bound only guards against our own bugs."""
 _RESTING_HEARTBEAT_INTERVAL_S: Final = 15.0
 """How often a resting store still runs the heartbeat query, which keeps its clock in step with the server."""
-T = TypeVar("T")
 BackupFunction = Callable[[Address, Path, int], None]
 """Copies the schema at an address into a new file. Its last argument is the current time."""
 _CONFLICT_ERRORS = (
@@ -513,7 +512,7 @@ class PostgresStore(Follower):
             if self.with_idle_connection(self._server_is_behind):
                 self._forget_newest_seen()  # The server is the same, so the run was deleted and not lost in a failover.
 
-    def with_idle_connection(self, function: Callable[[Connection], T]) -> T | None:
+    def with_idle_connection[T](self, function: Callable[[Connection], T]) -> T | None:
         """Call `function` with an idle write connection, and return its result.
 
         Returns None if all write connections are in use or lost, or if the function raises an error of psycopg.

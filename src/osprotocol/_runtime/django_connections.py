@@ -18,15 +18,12 @@ import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor, Future
 from contextlib import ExitStack
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.tasks import within
 from osprotocol.errors import InvalidOptionError
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 DJANGO_MODULE: Final = "django.db"
 """The module whose presence in `sys.modules` shows that Django is in use. Callers test that first to save a call."""
@@ -102,7 +99,7 @@ def closing_connections() -> ExitStack:
     return stack
 
 
-async def await_and_close_connections(variables: contextvars.Context, awaitable: Awaitable[T]) -> T:
+async def await_and_close_connections[T](variables: contextvars.Context, awaitable: Awaitable[T]) -> T:
     """Await code in the context `variables` and return its result, then close the connections of the async ORM.
 
     The close is postponed while other steps still use those connections; see `_OrmThread`.
@@ -204,7 +201,7 @@ class _OrmThread(Executor):
         thread: _OrmThread = sync_to_async_class.single_thread_executor
         return thread
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Queue a call of `sync_to_async` for the ORM's thread, and count its step among the `_users`."""
         user = _orm_user.get(None)
         if user is None:

@@ -20,7 +20,7 @@ from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition, running
 
 Hook = Callable[[Any], Any]
-_DID_NOT_YIELD = object()
+_DID_NOT_YIELD = sentinel("_DID_NOT_YIELD")
 
 
 class HookStack(ExitStack):

@@ -7,7 +7,7 @@ it sleeps until a commit happens or until the instant that `work` returned.
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Final, NamedTuple, Self, TypeVar
+from typing import Final, NamedTuple, Self
 
 from osprotocol._foundation.clock import US_PER_S, monotonic_s
 from osprotocol._foundation.tasks import cancel_all, start_task
@@ -15,8 +15,6 @@ from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineClosedError
-
-T = TypeVar("T")
 
 _RETRY_US: Final = 5 * US_PER_S
 """The longest wait before `work` is called again after it has raised."""
@@ -68,7 +66,7 @@ class BackgroundService(ABC):
     async def __aexit__(self, *exception: object) -> None:
         await self.stop()
 
-    async def _scan(self, query: Callable[[Reader], T]) -> T:
+    async def _scan[T](self, query: Callable[[Reader], T]) -> T:
         """Run a read whose cost grows with the database; its duration sets the next pause."""
         started_s = monotonic_s()
         result = await self._database.read(query)

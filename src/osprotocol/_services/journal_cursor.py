@@ -10,13 +10,11 @@ commit, which is possible on PostgreSQL.
 """
 
 from collections.abc import Callable, Container
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from osprotocol._lifecycle.state import Event
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
-
-T = TypeVar("T")
 
 _PAGE_EVENTS: Final = 500
 _MAX_UNSTORED_EVENTS: Final = 20 * _PAGE_EVENTS
@@ -39,7 +37,7 @@ class EventHeader(NamedTuple):
     type: str
 
 
-class Batch(NamedTuple, Generic[T]):
+class Batch[T](NamedTuple):
     """The items to store for the events after `cursor`, up to and including `next_cursor`."""
 
     cursor: int
@@ -64,7 +62,7 @@ class JournalCursor:
         self._last_read_id = 0
         self._valid_for: tuple[int, Container[str], str] | None = None
 
-    def read(
+    def read[T](
         self,
         reader: Reader,
         cursor: int,

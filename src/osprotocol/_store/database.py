@@ -15,7 +15,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
@@ -26,8 +26,6 @@ from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.engine import acting
-
-T = TypeVar("T")
 
 _OBSERVE_WORKERS_S = 600.0
 """How long the store keeps observing the workers' heartbeats after a call of `Database.observe_workers`."""
@@ -88,11 +86,11 @@ class Database:
             held = await self.measure_log(at_least)
         return held
 
-    async def read(self, query: Callable[[Reader], T]) -> T:
+    async def read[T](self, query: Callable[[Reader], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
         return await self._readers.read(query)
 
-    async def read_small(self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
+    async def read_small[T](self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
         """Run a function that reads a few rows: directly on the event loop for SQLite, and otherwise like `read`.
 
         Passing `needs`, the queries that are known in advance, lets the read share its round trips with other reads.
@@ -105,7 +103,7 @@ class Database:
         # Empty `needs`, unlike None, let the read share its round trips.
         return await self._readers.read_small(lambda reader: reader.rows(query, arguments), needs=())
 
-    async def write(self, change: Callable[[Transaction], T]) -> T:
+    async def write[T](self, change: Callable[[Transaction], T]) -> T:
         """Run a function in a transaction, wait until the commit is synced to disk, and return the result.
 
         The function sees the caller's `acting` person. If the function raises, its writes are rolled back.
@@ -127,7 +125,7 @@ class Database:
 
         return await self.commit(in_savepoint)
 
-    async def commit(self, change: Callable[[Transaction], T]) -> T:
+    async def commit[T](self, change: Callable[[Transaction], T]) -> T:
         """Run a function in a transaction like `write`, but without a savepoint or an acting person.
 
         This is for background work that rejects nothing: if the function raises, the SQL that it has executed is not

@@ -13,7 +13,7 @@ The subclasses are in `_sqlite/reader.py` and `_postgres/reads/`.
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunState
 from osprotocol._store.rows import checksum, event_in_journal_row, event_of_row, run_of_row
@@ -28,8 +28,6 @@ RowsFunction = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
 Need = tuple[str, tuple[Any, ...]]
 """The name of a query, and its arguments."""
 
-T = TypeVar("T")
-K = TypeVar("K")
 
 _MAX_SHARED_ROUNDS = 20
 """How often `Reader.read_all` starts a read again, before it lets the read finish alone."""
@@ -63,7 +61,7 @@ class Reader(ABC):
         an effect depends on the rows, and no commit follows.
         """
 
-    def durable(self, result: T) -> T:
+    def durable[T](self, result: T) -> T:
         """Return `result`, and call `require_durable` unless it is empty or None."""
         if result:
             self.require_durable()
@@ -99,7 +97,7 @@ class Reader(ABC):
         """
         return []
 
-    def read_together(self, read: Callable[[K], T], items: Sequence[K], rounds: int) -> dict[int, T]:
+    def read_together[K, T](self, read: Callable[[K], T], items: Sequence[K], rounds: int) -> dict[int, T]:
         """Call `read` for each item, so that the calls share their round trips.
 
         A query that has not been fetched interrupts `read`, which starts again after the next round trip. So `read`
@@ -129,7 +127,7 @@ class Reader(ABC):
             self.fetch(needs)
         return results
 
-    def read_all(self, read: Callable[[K], T], items: Sequence[K]) -> list[T]:
+    def read_all[K, T](self, read: Callable[[K], T], items: Sequence[K]) -> list[T]:
         """Return the result of `read` for each item. The calls share round trips, as in `read_together`."""
         results = self.read_together(read, items, rounds=_MAX_SHARED_ROUNDS)
         return [results[index] if index in results else read(item) for index, item in enumerate(items)]

@@ -13,15 +13,13 @@ import asyncio
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from osprotocol._store.interface import Reader, Store
 from osprotocol._store.reader import Need
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._tracing.error_log import ErrorLog, is_rejection
 from osprotocol.errors import EngineClosedError, OSProtocolError
-
-T = TypeVar("T")
 
 _MAX_THREADS = 4
 """The maximum number of concurrent reads.
@@ -83,17 +81,17 @@ class ReaderPool:
         """Whether no read is pending."""
         return not self._pending
 
-    async def read(self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
+    async def read[T](self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
         return await self._enqueue(query, needs)
 
-    async def read_small(self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
+    async def read_small[T](self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
         """Run a function that reads a few rows: directly on the event loop for SQLite, and otherwise like `read`."""
         if self._store.is_local:
             return query(self._store.loop_reader)
         return await self._enqueue(query, needs)
 
-    def read_later(
+    def read_later[T](
         self,
         query: Callable[[Reader], T],
         on_result: Callable[[T | None, BaseException | None], None],
@@ -133,7 +131,7 @@ class ReaderPool:
         else:
             on_result(result, None)
 
-    def _enqueue(self, query: Callable[[Reader], T], needs: Sequence[Need] | None) -> asyncio.Future[T]:
+    def _enqueue[T](self, query: Callable[[Reader], T], needs: Sequence[Need] | None) -> asyncio.Future[T]:
         """Hand a read to a thread or to the next batch, and return the future of its result."""
         if self._is_closed:
             raise EngineClosedError()
@@ -149,7 +147,7 @@ class ReaderPool:
             self._waiting[future] = _WaitingRead(query, needs)
         return future
 
-    def _start_alone(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> None:
+    def _start_alone[T](self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> None:
         self._threads.submit(lambda: self._read(query, future), lambda outcome: self._resolve(future, outcome))
 
     def _start_batch(self) -> None:
@@ -216,7 +214,7 @@ class ReaderPool:
 
         self._threads.submit(lambda: self._read(read, token), lambda outcome: settle(list(batch), outcome.error))
 
-    def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> _ReadOutcome:
+    def _read[T](self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> _ReadOutcome:
         """Run a read in a snapshot, on the calling thread. On SQLite, the read is aborted once `future` is done."""
         self._thread_local.future = future
         reader = None

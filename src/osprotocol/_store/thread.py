@@ -14,9 +14,8 @@ import threading
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
-T = TypeVar("T")
 _Jobs: TypeAlias = "queue.SimpleQueue[Callable[[], None] | None]"
 """The queue that the threads take their jobs from. None in the queue makes the threads end."""
 
@@ -47,7 +46,7 @@ class DatabaseThread:
         thread.start()
         self._threads.append((thread, ended))
 
-    def submit(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
+    def submit[T](self, job: Callable[[], T], done: Callable[[T], None]) -> None:
         """Queue a job, which must not raise. `done` is called on the event loop with the job's result."""
         if not self._finalizer.alive:
             raise RuntimeError("the database threads have ended")
@@ -65,7 +64,7 @@ class DatabaseThread:
         self._unfinished.append(None)
         self._jobs.put(work)
 
-    def call_and_wait(self, job: Callable[[], T]) -> T | None:
+    def call_and_wait[T](self, job: Callable[[], T]) -> T | None:
         """Run a job on the database thread, block until it has finished, and return its result or raise its error.
 
         This is for threads other than the event loop's, and `start` must have been called. A signal handler may raise

@@ -27,7 +27,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from operator import attrgetter
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from osprotocol._lifecycle.commands import (
     AddStarters,
@@ -74,8 +74,6 @@ from osprotocol._values.large import has_large_value
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
 
-T = TypeVar("T")
-R = TypeVar("R")
 REPLY_RETENTION_US = 24 * 3_600_000_000
 """How long the ``Idempotency-Key`` of an HTTP request is remembered. In this module it is called a *reply key*."""
 SHORT_JOURNAL_EVENTS = 100
@@ -390,7 +388,7 @@ class Transaction(ABC):
     def expect_read(self, query: str, *arguments: object) -> None:
         """Announce a read that the operation will probably make, so that it can join the next round trip."""
 
-    def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
+    def for_each[T, R](self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
         """Call a function for each item, and return the results. A store may add dry runs to share round trips."""
         return [function(self, item) for item in items]
 

@@ -16,7 +16,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from osprotocol._foundation.clock import loop_s
 from osprotocol._store.interface import CommitBatch, Store
@@ -26,8 +26,6 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.error_log import ErrorLog, is_rejection
 from osprotocol.errors import EngineClosedError, StoreError, WrongLoopError
 
-T = TypeVar("T")
-Item = TypeVar("Item")
 _RETRY_S = 0.2
 
 
@@ -230,7 +228,7 @@ class Writer:
             self._is_flush_scheduled = True
             self._loop.call_soon(self._flush)
 
-    async def execute(
+    async def execute[T](
         self,
         run: Callable[[Transaction], T],
         *,
@@ -256,7 +254,7 @@ class Writer:
         result: T = await future
         return result
 
-    async def execute_grouped(
+    async def execute_grouped[Item, T](
         self,
         function: Callable[[Transaction, list[Item]], Sequence[T | Exception]],
         item: Item,

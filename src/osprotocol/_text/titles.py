@@ -25,7 +25,7 @@ _FIELD = re.compile(r"[^\W\d]\w*(?:\.\w+|\[[^\[\]]+\])*")
 _PARTS = re.compile(r"\[([^\[\]]+)\]|(\w+)")
 """One part of a field: a key in brackets (group 1) or a name (group 2)."""
 _INDEX = re.compile(r"[0-9]{1,9}")
-_MISSING = object()
+_MISSING = sentinel("_MISSING")
 _SCANNED_CHARACTERS = 8_192
 """How many characters of a value are scanned for secrets before the title is truncated."""
 

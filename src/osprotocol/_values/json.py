@@ -7,7 +7,7 @@ User values go through `serialization/` instead, and JSON from outside through `
 import hashlib
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from pydantic_core import from_json, to_json
 
@@ -16,16 +16,13 @@ from osprotocol.errors import (
     OSProtocolError,
 )
 
-T = TypeVar("T")
-P = ParamSpec("P")
-
 
 def digest(data: bytes) -> str:
     """Return the SHA-256 digest in hexadecimal."""
     return hashlib.sha256(data).hexdigest()
 
 
-def decode_or(data: str | None, expected_type: type[T], default: T) -> T:
+def decode_or[T](data: str | None, expected_type: type[T], default: T) -> T:
     """Decode a record for display. Return `default` if the record is corrupt or not an instance of `expected_type`."""
     try:
         decoded = decode(data)
@@ -34,7 +31,7 @@ def decode_or(data: str | None, expected_type: type[T], default: T) -> T:
     return decoded if isinstance(decoded, expected_type) else default
 
 
-def reads_stored(function: Callable[P, T]) -> Callable[P, T]:
+def reads_stored[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function that parses stored records, so that its errors are reported as corruption.
 
     Records are validated when they are written, so an error such as a `KeyError` means that one is damaged. An

@@ -10,7 +10,6 @@ key function. `_limits.py` calls `key_of_call`. `_BoundArguments` computes the t
 import inspect
 from collections.abc import Callable, Mapping
 from inspect import Parameter
-from types import MappingProxyType
 from typing import Any, NamedTuple, get_origin
 
 from pydantic import PydanticUserError, TypeAdapter, ValidationError
@@ -18,7 +17,7 @@ from pydantic_core import to_json
 
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
 
-_NOTHING: Mapping[str, Any] = MappingProxyType({})
+_NOTHING: Mapping[str, Any] = frozendict()
 _POSITIONAL = Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD
 _VARIADIC = Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD
 _KEY_OF_INVALID_CALLS = "invalid arguments"

@@ -6,13 +6,11 @@ Adapters execute each tool through `call_checking_session`, and call `note_finis
 """
 
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._hosted import this_run, warn
 from osprotocol.agents._object_tokens import token_of
-
-T = TypeVar("T")
 
 
 class McpServer(NamedTuple):
@@ -32,7 +30,7 @@ class _EarlierUseByServer(dict[str, bool]):
     """Whether an earlier pass has called a server, by the name of each server that this pass has encountered."""
 
 
-async def call_checking_session(server: McpServer | None, body: Callable[[], Awaitable[T]]) -> T:
+async def call_checking_session[T](server: McpServer | None, body: Callable[[], Awaitable[T]]) -> T:
     """Execute a tool inside its step, and warn if its session is new. `server` is None for a tool without MCP.
 
     The session is checked afterward, because some clients connect only during the call.

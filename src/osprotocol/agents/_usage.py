@@ -6,11 +6,9 @@ with the option and falls back to a request without it. The adapters for LangGra
 """
 
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator
-from typing import TypeVar
 
 from osprotocol._runtime.adapters import workflow_run
 
-T = TypeVar("T")
 _OPTION_NAMES = ("stream_options", "include_usage")
 _INVALID_REQUEST_STATUSES = (400, 422)
 """The HTTP status codes with which servers reject an invalid request."""
@@ -55,7 +53,7 @@ class UsageRequest:
         self._is_rejected = False
         """Whether the first request failed with an error that mentions the usage option."""
 
-    async def stream(
+    async def stream[T](
         self, asking: Callable[[], AsyncIterator[T]], plain: Callable[[], AsyncIterator[T]]
     ) -> AsyncIterator[T]:
         """Yield the chunks of the response.
@@ -78,7 +76,7 @@ class UsageRequest:
             yield chunk
         self._remember_rejection()
 
-    def stream_blocking(self, asking: Callable[[], Iterator[T]], plain: Callable[[], Iterator[T]]) -> Iterator[T]:
+    def stream_blocking[T](self, asking: Callable[[], Iterator[T]], plain: Callable[[], Iterator[T]]) -> Iterator[T]:
         """Yield the chunks of the response like `stream`, for a synchronous client."""
         if self._model not in self._rejecting_models:
             try:

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._runtime.adapters import about, as_first_seen
@@ -48,10 +48,8 @@ tools.install()
 guardrails.install()
 runner.install()
 
-T = TypeVar("T")
 
-
-async def run_agent(
+async def run_agent[T](
     ctx: Context,
     agent: Agent[T],
     input: str | list[TResponseInputItem],
@@ -93,7 +91,7 @@ async def run_agent(
     return await _run_with_approvals(ctx, agent, input, policy, model, tools, stream, options, Runner.run)
 
 
-def run_streamed(
+def run_streamed[T](
     ctx: Context,
     agent: Agent[T],
     input: str | list[TResponseInputItem],
@@ -119,7 +117,7 @@ def run_streamed(
     return cast("RunResultStreaming", StreamedRun(drive))
 
 
-async def _run_with_approvals(
+async def _run_with_approvals[T](
     ctx: Context,
     agent: Agent[T],
     input: str | list[TResponseInputItem],

@@ -22,7 +22,7 @@ from contextlib import suppress
 from copy import copy
 from datetime import timedelta
 from inspect import signature
-from typing import Any, TypeVar
+from typing import Any
 
 from celery import schedules, signals
 from celery.beat import ScheduleEntry, Scheduler, Service
@@ -33,7 +33,6 @@ from osprotocol.celery._messages import BRIDGE_QUEUE, KEY_PROPERTY, name_for, ti
 from osprotocol.celery._settings import django_apps, has_custom_scheduler
 from osprotocol.errors import ScheduleNotFoundError
 
-T = TypeVar("T")
 _log = logging.getLogger("osprotocol")
 _RUN_RETENTION = timedelta(hours=1)
 """How long the runs of senders are kept."""
@@ -328,7 +327,7 @@ async def served_workflows(client: Client) -> set[str]:
     return {name for worker in await client.workers() if worker.status == "alive" for name in worker.workflows}
 
 
-async def _in_thread(function: Callable[[], T]) -> T:
+async def _in_thread[T](function: Callable[[], T]) -> T:
     """Call application code in a thread, because it may use Django's ORM, and close that thread's connections."""
 
     def call() -> T:

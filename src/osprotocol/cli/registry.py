@@ -10,7 +10,7 @@ import asyncio
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import typer
 from typer.core import TyperCommand, TyperOption
@@ -21,7 +21,6 @@ from osprotocol.cli.overview import Overview
 from osprotocol.cli.session import Session
 from osprotocol.connect import shown_url
 
-F = TypeVar("F", bound=Callable[..., Any])
 _SELECTOR_OPTIONS = (
     "--workflow",
     "--label",
@@ -209,7 +208,7 @@ async def _run_with_exit_deadline(work: Awaitable[int | None]) -> int | None:
             flush_output()
 
 
-def command(
+def command[F: Callable[..., Any]](
     name: str, within: typer.Typer = app, *, kind: type[TyperCommand] | None = None, price: str = ""
 ) -> Callable[[F], F]:
     """Return a decorator that registers a sync or async function as a command. Its first parameter is the `Session`.

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.env_file import unread_url_advice
@@ -25,8 +25,6 @@ from osprotocol.connect import connect_hooked, shown_url
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._services.services import Services
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +149,7 @@ class Session:
         """Print a result: `value` as JSON with ``--json``, and otherwise `text`."""
         write(to_json(value) if self.json else clean(text))
 
-    def write_list(
+    def write_list[T](
         self, items: Sequence[T], titles: Sequence[str], row: Callable[[T], Sequence[object]], empty_message: str
     ) -> None:
         """Print each item as a line of JSON with ``--json``, and otherwise as a row of a table.

@@ -12,11 +12,8 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from functools import wraps
 from types import FrameType
-from typing import ParamSpec, Protocol, TypeVar
+from typing import Protocol
 from weakref import WeakValueDictionary
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class Observer(Protocol):
@@ -35,7 +32,7 @@ is_unobserved: ContextVar[bool] = ContextVar("osprotocol_unobserved", default=Fa
 """True during a call of a function that is decorated with `unobserved`. Observers then ignore reads."""
 
 
-def unobserved(function: Callable[P, R]) -> Callable[P, R]:
+def unobserved[**P, R](function: Callable[P, R]) -> Callable[P, R]:
     """Decorate a function of the runtime, so that its reads of an approval do not count as the workflow's reads.
 
     Use it for functions that inspect the user's objects on a first pass but not in a replay, such as the formatting of

@@ -5,7 +5,7 @@ of the history, `key` is an operation's position in the run, such as ``3.2.1``.
 """
 
 from collections.abc import Iterator
-from typing import Annotated, Any, Final, Generic, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import Field, SkipValidation
 
@@ -13,8 +13,6 @@ from osprotocol.protocol._wire import Instant, Wire
 from osprotocol.protocol.large import LargeValue
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, ExecutionProgress
-
-T = TypeVar("T")
 
 EventType = Literal[
     "run.started", "run.claimed", "run.progress", "run.status", "run.parked", "run.woken", "run.recovered",
@@ -198,7 +196,7 @@ class BulkResult(Wire):
     message: str | None = None
 
 
-class Page(Wire, Generic[T]):
+class Page[T](Wire):
     """One page of a list; you can loop over it. `next_cursor` fetches the next page, and is None on the last one."""
 
     items: tuple[T, ...]

@@ -9,7 +9,7 @@ A *gate* is a request that was added to a run from outside. An *interrupt* is an
 """
 
 import sys
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, Protocol
 
 from pydantic import Field, PrivateAttr
 
@@ -24,7 +24,6 @@ from osprotocol.protocol.large import LargeValue
 RequestKind = Literal["approval", "input", "attention", "message"]
 RequestStatus = Literal["open", "approved", "rejected", "expired", "answered", "cancelled"]
 ApprovalOutcome = Literal["approved", "rejected", "expired"]
-T = TypeVar("T", default=Any)
 
 
 class Response(Wire):
@@ -262,7 +261,7 @@ class Request(Wire):
         return self._responder
 
 
-class Approval(Wire, Generic[T]):
+class Approval[T = Any](Wire):
     """The result of an approval request. It is always true, so test `approved`, or call `require`.
 
     Attributes:

@@ -21,7 +21,7 @@ from contextlib import ExitStack, contextmanager
 from contextvars import Context, ContextVar
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._client import current
 from osprotocol._client.engine_access import engine_of
@@ -38,8 +38,6 @@ from osprotocol.testing._guest_time import GuestClock, GuestWaits
 from osprotocol.testing._resting import EngineMonitor, RestingClock
 from osprotocol.testing.client import FOR_GOOD_MS, VirtualClient
 from osprotocol.workflow import running
-
-T = TypeVar("T")
 
 _settled_task: ContextVar[object] = ContextVar("osprotocol_settled_for", default=None)
 """The asyncio task that has already settled. `TestClient` handles each request in a new task."""
@@ -200,7 +198,9 @@ class Applications:
             settles_after = may_block and name in WRITE_METHODS
             setattr(engine, name, partial(self._call, getattr(engine, name), settles_after))
 
-    async def _call(self, method: Callable[..., Awaitable[T]], settles_after: bool, /, *args: Any, **kwargs: Any) -> T:
+    async def _call[T](
+        self, method: Callable[..., Awaitable[T]], settles_after: bool, /, *args: Any, **kwargs: Any
+    ) -> T:
         """Call an engine's method. Settle before the call if needed, and after it if `settles_after` is True."""
         # A request settles only before its first call. Otherwise a run could end between a route's start of the run and
         # the route's next action on it. Calls in the test's own thread always settle.

@@ -20,7 +20,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import overflow
 from osprotocol._engine.runs.admission import SIDE_QUEUE_SUFFIX
@@ -36,8 +36,6 @@ from osprotocol.errors import EngineError, IdempotencyConflictError, OSProtocolE
 from osprotocol.protocol.run import RunOptions
 from osprotocol.testing._caller_transactions import CallerTransaction, CallerTransactions
 from osprotocol.testing._engine_calls import READ_METHODS, WRITE_METHODS, post
-
-T = TypeVar("T")
 
 _POLL_S = 0.005
 """How often `PendingStarts.watch` asks whether the transactions have committed."""
@@ -129,7 +127,7 @@ class PendingStarts:
 
     # ------------------------------------------------------------------ calls of an engine
 
-    async def _call(self, engine: Any, method: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> T:
+    async def _call[T](self, engine: Any, method: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> T:
         """Wrap any method of an engine: store the committed starts first, so that the call finds their runs."""
         await self.store_committed(engine)
         return await method(*args, **kwargs)

@@ -23,7 +23,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._blocking.background import background, close_clients
 from osprotocol._blocking.call import BlockingCall
@@ -47,7 +47,6 @@ from osprotocol.workflow import running
 if TYPE_CHECKING:
     from osprotocol.django.testing import Lender
 
-T = TypeVar("T")
 
 PATIENCE_S = 60.0
 """How long, in real time, runs may take to come to rest."""
@@ -73,7 +72,7 @@ class _TestRoute(ConnectedRoute):
         """Return this route, so that a start never falls back to a connection of its own."""
         return self
 
-    def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
+    def call[T](self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
         """Await `function(client)` on the loop, and return its result. `waits` is for calls that wait for a run."""
         turns, thread = self._clock.turns, threading.get_ident()
         has_turn = turns is not None and turns.thread == thread
@@ -94,7 +93,7 @@ class _TestRoute(ConnectedRoute):
         self._is_behind = True
         return super().call(function)
 
-    async def _call_and_settle(self, call: Callable[[], Awaitable[T]], waits: bool, thread: int) -> T:
+    async def _call_and_settle[T](self, call: Callable[[], Awaitable[T]], waits: bool, thread: int) -> T:
         """Await `call()` while runs may move, and wait for the runs to rest before and after it.
 
         Args:
@@ -142,7 +141,7 @@ class _ApplicationRoute(ConnectedRoute):
     def for_start(self) -> Route:
         return self
 
-    def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
+    def call[T](self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
         async def as_application(client: Client) -> T:
             application_task.set(asyncio.current_task())
             return await function(client)

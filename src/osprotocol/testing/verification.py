@@ -16,7 +16,7 @@ import inspect
 import shutil
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._run import Run
@@ -31,8 +31,6 @@ from osprotocol.testing.sensors import sensing
 from osprotocol.testing.trials import Plan, Trial
 from osprotocol.testing.variables import Variable, Variables, restore
 from osprotocol.testing.watching import Notes, defined_at, key_of
-
-T = TypeVar("T")
 
 _CONFIRMATION_ROUNDS = 12
 """How often a difference must recur. A step that flips a coin passes for a difference once in 4 ** 13 trials.
@@ -512,7 +510,7 @@ def _describe_disturbance(trial: Trial) -> str:
     return f"after a crash at the commit that stores {trial.plan.crash_at}"
 
 
-def _pick_evenly(points: list[T], limit: int | None) -> list[T]:
+def _pick_evenly[T](points: list[T], limit: int | None) -> list[T]:
     """Return at most `limit` evenly spaced points, ending with the last. A `limit` of None returns all points."""
     if limit is None or len(points) <= limit:
         return points

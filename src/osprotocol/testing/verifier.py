@@ -7,16 +7,13 @@ many times, and compares each execution with an uninterrupted one.
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from osprotocol.errors import InvalidOptionError
 from osprotocol.testing._settings import VerifierSettings
 from osprotocol.testing.people import People
 from osprotocol.testing.script import Message
 from osprotocol.workflow import Workflow
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class Verifier:
@@ -54,7 +51,7 @@ class Verifier:
             people or People(), tuple(messages), dict(stand_ins or {}), max_crashes, reset, probe
         )
 
-    async def verify(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def verify[**P, R](self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Like `testing.verify`, with these settings.
 
         A step's result may vary, and parallel steps may finish in any order. The undos of a saga count as steps.
@@ -82,7 +79,7 @@ class Verifier:
         return result
 
 
-async def verify(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+async def verify[**P, R](workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     """Check that a workflow survives replays and crashes, and return its result.
 
     Runs the workflow in virtual time: first uninterrupted, then parked at every wait, and then with a crash at each

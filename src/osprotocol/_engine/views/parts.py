@@ -13,7 +13,7 @@ number of the try.
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.pools.parts import LiveParts
@@ -27,8 +27,6 @@ from osprotocol._values.type_metadata import contains_metadata, split_json
 from osprotocol.engine import Listener, Update
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part
-
-T = TypeVar("T")
 
 _ROWS_AT_ONCE = 100
 _MIN_POLL_S = 0.05
@@ -45,7 +43,7 @@ def parts_in(data: str, fully: bool | None) -> list[Any]:
     return list(map(mask_declared_secrets, parts, schemas))
 
 
-class RunFollower(ABC, Generic[T]):
+class RunFollower[T](ABC):
     """The base of readers that read a run again whenever it may have new events or parts.
 
     A subclass implements `read`, which also sets the two flags below.

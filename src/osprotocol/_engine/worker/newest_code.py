@@ -10,12 +10,9 @@ workflow.
 """
 
 from collections.abc import Hashable, Iterable
-from typing import TypeVar
-
-T = TypeVar("T", bound=Hashable)
 
 
-def newest_live_declaration(workers: Iterable[tuple[str, T, bool]]) -> T | None:
+def newest_live_declaration[T: Hashable](workers: Iterable[tuple[str, T, bool]]) -> T | None:
     """Return the declaration of the newest code that a live worker has; None if none of the workers is alive.
 
     Args:

@@ -11,7 +11,7 @@ Nothing that a dry run does is stored, so if it takes another path than the real
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any, Final, Literal, NoReturn, TypeVar
+from typing import Any, Final, Literal, NoReturn
 
 from osprotocol._lifecycle.state import Event
 from osprotocol._postgres.commits.read_cache import WriteLog, only_reads
@@ -19,8 +19,6 @@ from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.reader import Need, Unfetched
 from osprotocol._store.transaction import RunStateCache, Transaction
 
-T = TypeVar("T")
-R = TypeVar("R")
 DryRunOutcome = Literal["ended", "unfetched", "blocked"]
 """How far a dry run of a function got.
 
@@ -81,7 +79,7 @@ class DryRun(Transaction):
         self.keep_staged()
         return "ended"
 
-    def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
+    def for_each[T, R](self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
         """Call `function` for every item, even after one has stopped, so that the reads of all items are collected."""
         results, unfetched = list[R](), list[Need]()
         for item in items:

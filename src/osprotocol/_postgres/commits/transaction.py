@@ -22,7 +22,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import psycopg
 
@@ -47,8 +47,6 @@ from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 from osprotocol._values.json import encode
 from osprotocol.errors import StoreError
 
-T = TypeVar("T")
-R = TypeVar("R")
 _MAX_DRY_RUNS = 32
 """The most rounds of dry runs in one read-ahead."""
 _MAX_PASSES = 16
@@ -226,7 +224,7 @@ class PostgresTransaction(Transaction):
                 dependent_functions |= self._read_ahead(remaining)
         return postponed
 
-    def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
+    def for_each[T, R](self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
         """Call `function` for each item. After the 1st, 2nd, 4th, ... wait for the server, read ahead for the rest."""
 
         def call(item: T, transaction: Transaction) -> R:

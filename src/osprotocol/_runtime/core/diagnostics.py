@@ -15,15 +15,13 @@ A *foreign await* awaits something other than a context operation, and so cannot
 """
 
 import warnings
-from typing import Any, NamedTuple, NoReturn, TypeVar
+from typing import Any, NamedTuple, NoReturn
 
 from osprotocol._introspection.call_sites import CallSite, location_of
 from osprotocol._introspection.foreign_awaits import await_location, name_of_awaited
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.signals import Unwind
 from osprotocol.errors import ForeignAwaitError, NotAwaitedError, OSProtocolError
-
-E = TypeVar("E", bound=OSProtocolError)
 
 _MAX_SWALLOWED_UNWINDS = 64
 """How often context operations raise `Unwind` in code that swallows it, before that code is abandoned.
@@ -74,7 +72,7 @@ class Diagnostics:
         self.ignores_unwind = False
         self._unwinds_raised = 0
 
-    def record(self, error: E) -> E:
+    def record[E: OSProtocolError](self, error: E) -> E:
         """Remember an error unless there is an earlier one, and return it so that the caller can raise it.
 
         From then on nothing new starts, and the attempt fails even if the code catches the error.

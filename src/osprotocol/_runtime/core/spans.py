@@ -7,7 +7,7 @@ the run's span has begun, nothing is traced. `_engine/runs/spans.py` has the spa
 
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.branches import Withdrawn
@@ -17,8 +17,6 @@ from osprotocol._runtime.signals import StoppedEarly
 from osprotocol._tracing.contexts import has_start_span, is_same_trace
 from osprotocol._tracing.provider import current_tracer
 from osprotocol.protocol.retry import RetryLater
-
-T = TypeVar("T")
 
 
 def attributes_of(state: RunState) -> dict[str, str | int | float]:
@@ -46,7 +44,7 @@ def current_parent_context(state: RunState) -> str | None:
     return current if is_same_trace(stored, current) else stored
 
 
-async def traced_try(
+async def traced_try[T](
     claim: Claim,
     name: str,
     position: str,

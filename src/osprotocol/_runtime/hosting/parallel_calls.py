@@ -20,15 +20,13 @@ see the other call's result.
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from osprotocol._lifecycle.formats import FINISHED_WORK
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.start_barrier import SETTLE_ITERATIONS
 from osprotocol._runtime.hosting.hosted import Hosted, hosting, operation_branches
-
-T = TypeVar("T")
 
 _HOLD_FIELD = "held"
 """The field of a failed tool call's record that stores its `_Hold`."""
@@ -117,7 +115,7 @@ class ParallelCalls:
         self._failed_count = 0
         self._reopened: asyncio.Future[None] | None = None
 
-    async def run(
+    async def run[T](
         self, make_call: Callable[[], Awaitable[T]], record: StoredCall, handled: tuple[type[Exception], ...]
     ) -> T:
         """Make one tool call and return its result. If it raises, hold the error back while other calls run steps.
@@ -145,7 +143,7 @@ class ParallelCalls:
                 await self._hold(hosted, call, record)
             raise
 
-    async def _run_tracked(self, call: _ToolCall, make_call: Callable[[], Awaitable[T]]) -> T:
+    async def _run_tracked[T](self, call: _ToolCall, make_call: Callable[[], Awaitable[T]]) -> T:
         """Make a call, and collect the branches of the operations that it starts."""
         # `Hosted.perform` appends to this list.
         token = operation_branches.set(call.branches)

@@ -9,17 +9,15 @@ A *large value* is stored apart from its record, whose text has only a placehold
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._store.interface import Reader
 from osprotocol._values.large import LoadedRecord, large_value_in, needs_loading, with_loaded_value
 
-T = TypeVar("T")
 
-
-def start_read(
+def start_read[T](
     attempt: Attempt,
     query: Callable[[Reader], T],
     callback: Callable[[T], None],
@@ -61,7 +59,7 @@ def start_read(
     has_returned = True
 
 
-async def await_read(
+async def await_read[T](
     attempt: Attempt, branch: Branch, query: Callable[[Reader], T], *, is_long: bool = False, for_outcome: bool = True
 ) -> T:
     """Like `start_read`, but suspend a branch until the result is there, and return it.

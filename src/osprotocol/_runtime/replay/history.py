@@ -24,7 +24,6 @@ at-most-once step is *in doubt* if it has started and its outcome is unknown, so
 
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from copy import copy
-from types import MappingProxyType
 
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.positions import downstream_of, host_of, is_past, last_operation_by_branch
@@ -129,7 +128,7 @@ class History:
     chapter = 1
     answered_holds: frozenset[str] = frozenset()
     held_children: tuple[Event, ...] = ()
-    abandoned_threads: Mapping[str, Event] = MappingProxyType({})
+    abandoned_threads: Mapping[str, Event] = frozendict()
     queued_steps: set[str] | None = None
     mismatched_codes: frozenset[str] = frozenset()
     interruption_event_number = 0

@@ -13,13 +13,11 @@ the branch ``2.3``, which has the branch number 3 in the group or saga at ``2``.
 """
 
 from collections.abc import Iterator
-from typing import TypeVar
 
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.positions import groups_around, numbers_of
 from osprotocol._runtime.stored.markers import Cleanup, DiscardedSaga, Marker, OfferedSaga, parse_marker
 
-M = TypeVar("M", bound=Marker)
 _BRANCHES_PER_SAGA = 2
 """A saga uses one branch number for its body, and the next for its rollback."""
 
@@ -86,7 +84,7 @@ class MarkerIndex:
         """Return the JSON of a marker's value; None if the marker has no value or is not stored at `position`."""
         return self.stored.get((position, marker.name))
 
-    def of_class(self, kind: type[M]) -> Iterator[tuple[str, M]]:
+    def of_class[M: Marker](self, kind: type[M]) -> Iterator[tuple[str, M]]:
         """Yield the position and marker of each marker of one class, oldest first. This scans all markers."""
         for position, name in self.stored:
             if isinstance(marker := parse_marker(name), kind):

@@ -5,7 +5,6 @@ a run may continue although its code differs from the journal. `reader.py` updat
 """
 
 from collections.abc import Iterable, Mapping
-from types import MappingProxyType
 from typing import NamedTuple
 
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
@@ -128,4 +127,4 @@ class Accepts(NamedTuple):
 
     covers_input: bool = False
     renames: tuple[tuple[str, str | None], ...] = ()
-    unused: Mapping[str, Accept] = MappingProxyType({})
+    unused: Mapping[str, Accept] = frozendict()

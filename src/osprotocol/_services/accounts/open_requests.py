@@ -9,7 +9,7 @@ it. A *guard* is a rule that bars someone from answering, such as ``four_eyes``.
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot
 from osprotocol._lifecycle.state import RequestState
@@ -20,8 +20,6 @@ from osprotocol._store.quorum import ApproverProblem, Roster
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import UserInfo, WaitingRequest
 from osprotocol.protocol.request import Request
-
-T = TypeVar("T")
 
 
 class Obstacles(NamedTuple):
@@ -107,7 +105,7 @@ class OpenRequests:
 
         return user.model_copy(update={"stranded": tuple(await self._collect(stranded))})
 
-    async def _collect(self, results_of: Callable[[Roster, RequestState, str], list[T]]) -> list[T]:
+    async def _collect[T](self, results_of: Callable[[Roster, RequestState, str], list[T]]) -> list[T]:
         """Call `results_of(roster, request, workflow)` for each open approval and input, and join the results."""
 
         def read(reader: Reader) -> list[T]:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from osprotocol._engine.runs.deadlocks import SlotHolder, all_cycles
 from osprotocol._engine.views.queues import initial_queries, read_queues
@@ -151,10 +151,7 @@ class _WorkflowFact(Protocol):
     def workflow(self) -> str | None: ...
 
 
-_Fact = TypeVar("_Fact", bound=_WorkflowFact)
-
-
-def _facts_about(workflows: Collection[str], facts: Iterable[_Fact]) -> list[_Fact]:
+def _facts_about[Fact: _WorkflowFact](workflows: Collection[str], facts: Iterable[Fact]) -> list[Fact]:
     """Return the facts that are about any of `workflows`."""
     return [fact for fact in facts if fact.workflow in workflows]
 

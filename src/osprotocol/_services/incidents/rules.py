@@ -33,7 +33,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Final, NamedTuple, TypeVar, get_args
+from typing import Final, NamedTuple, get_args
 from urllib.parse import quote
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
@@ -60,8 +60,6 @@ from osprotocol._text.status import (
 from osprotocol.errors import _consequences
 from osprotocol.protocol._queues import QueueHealth, pauses_in
 from osprotocol.protocol.webhook import WebhookInfo
-
-T = TypeVar("T")
 
 _MAX_WAIT_MS: Final = 900_000
 """How long runs may wait or retry before that is serious: 15 minutes."""
@@ -217,7 +215,7 @@ def _can_stall_schedule(cause: Incident, schedule_incident: Incident) -> bool:
     return is_skipping
 
 
-def _group_by(values: Iterable[T], key: Callable[[T], str]) -> defaultdict[str, list[T]]:
+def _group_by[T](values: Iterable[T], key: Callable[[T], str]) -> defaultdict[str, list[T]]:
     groups = defaultdict[str, list[T]](list)
     for value in values:
         groups[key(value)].append(value)

@@ -15,20 +15,19 @@ from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar, copy_context
 from copy import copy
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from osprotocol._foundation import limits
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import SCALARS, kind_of, kind_of_class, parts_of, set_field
 from osprotocol._values.inspection.traversal import classes_in
 
-T = TypeVar("T")
 SETS: Final = frozenset((set, frozenset))
 _is_sorting = ContextVar("osprotocol_sorts_sets", default=True)
 """False inside a call of `call_without_sorting`."""
 
 
-def in_order(items: Iterable[T]) -> Iterable[T]:
+def in_order[T](items: Iterable[T]) -> Iterable[T]:
     """Return a set's members in an order that is the same in every process. Return any other iterable unchanged."""
     if not isinstance(items, set | frozenset):
         return items
@@ -133,7 +132,7 @@ def is_stand_in(cls: type) -> bool:
     return issubclass(cls, _SortedSetMixin)
 
 
-def call_without_sorting(function: Callable[..., T], *arguments: Any) -> T:
+def call_without_sorting[T](function: Callable[..., T], *arguments: Any) -> T:
     """Old releases only: call a function with sorting turned off, so that it writes sets as 0.3.0 did."""
     context = copy_context()
     context.run(_is_sorting.set, False)

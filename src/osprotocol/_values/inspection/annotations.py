@@ -24,12 +24,10 @@ from functools import cache, lru_cache, partial
 from importlib import import_module
 from importlib.util import resolve_name
 from types import FunctionType, SimpleNamespace
-from typing import Any, ForwardRef, Self, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, ForwardRef, Self, cast, get_args, get_origin, get_type_hints
 
 from osprotocol._introspection.closures import enclosing_variables
 from osprotocol.errors import WorkflowDefinitionError
-
-T = TypeVar("T")
 
 # Annotations are evaluated on first access, which raises for an undefined name. Strings avoid that.
 _signature = partial(inspect.signature, annotation_format=Format.STRING)
@@ -255,7 +253,7 @@ class _Deferred:
         return getattr(self._make(), name)
 
 
-def deferred(make: Callable[[], T]) -> T:
+def deferred[T](make: Callable[[], T]) -> T:
     """Return a proxy that calls `make` on first use, for an object whose annotation cannot be resolved yet."""
     return cast(T, _Deferred(make))
 

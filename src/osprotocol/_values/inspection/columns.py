@@ -17,13 +17,11 @@ from dataclasses import fields
 from functools import lru_cache
 from itertools import chain, compress, islice, repeat
 from operator import attrgetter, is_, setitem
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from pydantic import BaseModel
 
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
-
-T = TypeVar("T")
 
 MIN_BULK_ITEMS: Final = 8
 """The number of items from which working by columns is faster than working item by item."""
@@ -50,7 +48,7 @@ class NotColumnarError(Exception):
     """
 
 
-def with_gc_paused(function: Callable[..., T], *arguments: Any) -> T:
+def with_gc_paused[T](function: Callable[..., T], *arguments: Any) -> T:
     """Call a function with the garbage collector paused, and return its result.
 
     Use this for work that allocates very many objects and leaves no garbage. The allocations would otherwise make the
@@ -65,7 +63,7 @@ def with_gc_paused(function: Callable[..., T], *arguments: Any) -> T:
         gc.enable()
 
 
-def flatten(containers: Iterable[Iterable[T]]) -> list[T]:
+def flatten[T](containers: Iterable[Iterable[T]]) -> list[T]:
     """Return the items of all the containers in one list."""
     items: list[T] = []
     exhaust(map(items.extend, containers))
@@ -77,7 +75,7 @@ def hold_only_scalars(containers: Iterable[Iterable[Any]]) -> bool:
     return SCALARS.issuperset(map(type, chain.from_iterable(containers)))
 
 
-def repeat_each(values: Iterable[T], sizes: Iterable[int]) -> list[T]:
+def repeat_each[T](values: Iterable[T], sizes: Iterable[int]) -> list[T]:
     """Repeat each value as often as its size says: ``["a", "b"]`` with sizes ``[2, 1]`` becomes ``["a", "a", "b"]``.
 
     Given a value and a size for each container, the result lines up with the items that `flatten` returns.
@@ -85,13 +83,13 @@ def repeat_each(values: Iterable[T], sizes: Iterable[int]) -> list[T]:
     return flatten(map(repeat, values, sizes))
 
 
-def unflatten(items: Iterable[T], sizes: Iterable[int]) -> list[list[T]]:
+def unflatten[T](items: Iterable[T], sizes: Iterable[int]) -> list[list[T]]:
     """Split items into consecutive lists of the given sizes. This is the inverse of `flatten`."""
     # All slices share one iterator, so each starts where the previous one ended.
     return list(map(list, map(islice, repeat(iter(items)), sizes)))
 
 
-def map_by_class(function: Callable[..., list[T]], values: list[Any], *parallel_columns: list[Any]) -> list[T]:
+def map_by_class[T](function: Callable[..., list[T]], values: list[Any], *parallel_columns: list[Any]) -> list[T]:
     """Call a function once for each class among the values, and return its results in the order of the values.
 
     The call is ``function(cls, values_of_cls, *parallel_items)``, and must return one result for each value.
@@ -151,7 +149,7 @@ class DictTable:
         # With n keys per dict, every n-th value belongs to the same key.
         return [([name] * len(self.dicts), values[offset :: len(self.names)]) for offset, name in enumerate(self.names)]
 
-    def align_with_column(self, per_dict: list[T]) -> list[T]:
+    def align_with_column[T](self, per_dict: list[T]) -> list[T]:
         """Expand a list with one entry per dict so that it lines up with the values in a column."""
         return repeat_each(per_dict, self.sizes) if self.names is None else per_dict
 

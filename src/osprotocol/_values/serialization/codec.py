@@ -22,7 +22,7 @@ from copy import deepcopy
 from datetime import date, time
 from functools import partial
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, cast, get_origin
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, cast, get_origin
 
 from pydantic import ValidationError
 from pydantic_core import SchemaValidator, from_json, to_json
@@ -60,7 +60,6 @@ from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDef
 if TYPE_CHECKING:
     from osprotocol.codec import StepCodec
 
-T = TypeVar("T")
 LossReporter: TypeAlias = Callable[[str, list[Loss]], None]
 """A callback that receives a value's name and its losses. It may raise to reject the value."""
 
@@ -151,7 +150,7 @@ def _validate_as_json(validator: SchemaValidator, value: Any) -> Any:
     return validator.validate_json(to_json(value))
 
 
-class Codec(Generic[T]):
+class Codec[T]:
     """Validates, stores and restores the values of one type.
 
     The type is compiled on first use, so the names in its annotation need not exist earlier.
@@ -718,7 +717,7 @@ class Codec(Generic[T]):
         return f"{problem}, {CODEC_ADVICE}" if self._is_step_result else problem
 
 
-class CustomCodec(Codec[T]):
+class CustomCodec[T](Codec[T]):
     """The codec of a step with ``codec=``. The user's `StepCodec` converts values to undeclared data and back."""
 
     __slots__ = ("_step_codec",)

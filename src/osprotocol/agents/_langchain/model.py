@@ -14,7 +14,7 @@ from contextlib import aclosing, contextmanager
 from contextvars import ContextVar
 from functools import cache
 from itertools import takewhile
-from typing import Any, NamedTuple, TypeVar, Unpack
+from typing import Any, NamedTuple, Unpack
 from zlib import crc32
 
 from langchain_core.language_models import BaseChatModel
@@ -44,7 +44,6 @@ from osprotocol.agents._limits import require_held_limit
 from osprotocol.agents._streaming import Stream
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
-Model = TypeVar("Model", bound=Runnable[Any, Any])
 _OPTIONS_KEY = "_osprotocol"
 """The key in a durable model's ``__dict__`` that holds its `_Options`, as a plain tuple: a model can be stored."""
 # How much `content_of` keeps at each end of a conversation, and at each end of a message.
@@ -64,7 +63,9 @@ def _options_of(durable: Any) -> _Options:
     return _Options(*durable.__dict__[_OPTIONS_KEY])
 
 
-def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[StepSettings]) -> Model:
+def durable_model[Model: Runnable[Any, Any]](
+    model: Model, *, stream: Stream = False, **settings: Unpack[StepSettings]
+) -> Model:
     """Return a copy of a model whose asynchronous calls are steps in code that `ctx.host` runs.
 
     `Durable` does this for the model of its agent. You need it for models that middleware or your own code calls, for

@@ -8,7 +8,6 @@ that retries or falls back, so it applies to single calls instead. `steps.py` wr
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeVar
 
 from langgraph.errors import GraphBubbleUp
 
@@ -19,7 +18,6 @@ from osprotocol.context import current_step
 from osprotocol.errors import StepTimedOutError
 from osprotocol.protocol.timeout import Timeout
 
-T = TypeVar("T")
 _timeouts: ContextVar[TimedCalls | None] = ContextVar("osprotocol_langgraph_timeouts", default=None)
 _timeout_callbacks: ContextVar[list[Callable[[], None]] | None] = ContextVar("osprotocol_langgraph_undos", default=None)
 """The callbacks that `on_call_timeout` has registered for the running `timed_call`."""
@@ -41,7 +39,7 @@ def timing_calls(timeout: Timeout | None) -> Iterator[None]:
         raise
 
 
-async def timed_call(call: Callable[[], Awaitable[T]]) -> T:
+async def timed_call[T](call: Callable[[], Awaitable[T]]) -> T:
     """Call a model or tool within the timeout of the current node, if it has one, and return the result.
 
     Raises:

@@ -7,7 +7,7 @@ page stays fast for a run with a long journal.
 """
 
 from collections.abc import Mapping
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.previews import Fork, read_repeated_sagas, rejection_of
@@ -23,11 +23,8 @@ from osprotocol.errors._wording import without_run_prefix
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Principal, sees_redacted
 
-K = TypeVar("K")
-"""The type of the keys by which the caller names its commands, such as ``"retry"``."""
 
-
-class PreviewOutcome(NamedTuple, Generic[K]):
+class PreviewOutcome[K](NamedTuple):
     """The outcome of previewing some commands for one run. A command that is in neither field would be accepted.
 
     Attributes:
@@ -49,7 +46,7 @@ class ActionPreviews:
         self._engine = engine
         self._principal = principal
 
-    async def verdicts(
+    async def verdicts[K](
         self,
         commands_by_run: Mapping[str, Mapping[K, ControlCommand | Fork]],
         budget: ReadBudget,
@@ -91,7 +88,7 @@ class ActionPreviews:
         outcomes = await self._engine.readers.read(read)
         return dict(zip(run_ids, outcomes, strict=True))
 
-    def _preview_commands(
+    def _preview_commands[K](
         self,
         preview: PreviewTransaction,
         run: RunState,

@@ -14,7 +14,7 @@ of the code loaded in this process are used as well. To *redact* a value is to r
 if nothing was masked, and `redact_request` relies on that.
 """
 
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from pydantic import BaseModel
 
@@ -39,10 +39,8 @@ from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.workflow import Workflow, known_workflows
 
-M = TypeVar("M", bound=BaseModel)
 
-
-def redact_model(model: M, *, fully: bool, skipped: frozenset[str] = frozenset()) -> M:
+def redact_model[M: BaseModel](model: M, *, fully: bool, skipped: frozenset[str] = frozenset()) -> M:
     """Return a model with its secrets redacted, except in the `skipped` fields; the same object if it has none.
 
     This uses no schema, so it does not find declared secrets.

@@ -9,7 +9,7 @@ whole is visible, and `redaction.py` masks secrets.
 """
 
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from pydantic import BaseModel
 
@@ -22,8 +22,6 @@ from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Event, StepRecord
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot, Waiting
 from osprotocol.server.auth.permissions import Principal
-
-V = TypeVar("V")
 
 OTHER_WORKFLOW: Final = "another workflow"
 """The text that is shown in place of a hidden workflow's name."""
@@ -125,7 +123,7 @@ class WorkflowScope:
             and not self._principal.sees(step_name.removeprefix(START_STEP))
         )
 
-    def without_child_errors(self, value: V) -> V:
+    def without_child_errors[V](self, value: V) -> V:
         """Replace each string in a value that quotes the error or traceback of a child in a hidden workflow."""
         scrubbed: V = self._scrub(value) if self._is_limited else value
         return scrubbed

@@ -22,7 +22,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from inspect import iscoroutinefunction
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from osprotocol._definition.catalog import Catalog
 from osprotocol._engine.engine import EmbeddedEngine
@@ -80,8 +80,6 @@ from osprotocol.server.auth.redaction import (
     redact_update,
 )
 from osprotocol.server.auth.scope import WorkflowScope
-
-T = TypeVar("T", RunSnapshot, Request)
 
 _MAX_PAGES_SCANNED = 20
 """How many pages a list reads in one call while it looks for a visible item."""
@@ -660,7 +658,7 @@ class ScopedEngine:
         )
 
 
-async def _next_visible_page(
+async def _next_visible_page[T: (RunSnapshot, Request)](
     cursor: str | None, read: Callable[[str | None], Awaitable[Page[T]]], to_visible: Callable[[T], Awaitable[T | None]]
 ) -> Page[T]:
     """Read pages from `cursor` on until one has a visible item, and return its visible items.

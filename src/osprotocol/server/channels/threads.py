@@ -9,12 +9,9 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-async def run_in_daemon_thread(job: Callable[[], T], name: str) -> T:
+async def run_in_daemon_thread[T](job: Callable[[], T], name: str) -> T:
     """Call `job` in a new daemon thread with the given name, and return its result or raise its exception.
 
     Cancelling the caller does not stop the thread. The thread's outcome is then discarded.

@@ -12,7 +12,7 @@ that were already done fail with `DuplicateRequestError`, and this module report
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 from starlette.responses import Response
 
@@ -46,7 +46,6 @@ from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("operations")
 
-T = TypeVar("T")
 _MAX_CONCURRENT_ITEMS = 20
 """How many items of a bulk request are processed concurrently."""
 _CLIENT_KEY_LINE = 2
@@ -60,7 +59,7 @@ def _reply_removed(removed: Removed) -> Response:
     return reply(removed.model_dump_json(by_alias=True, exclude_defaults=True).encode())
 
 
-async def for_each_item(ids: Iterable[str], principal: Principal, action: Callable[[str], Awaitable[T]]) -> list[T]:
+async def for_each_item[T](ids: Iterable[str], principal: Principal, action: Callable[[str], Awaitable[T]]) -> list[T]:
     """Call `action` concurrently for each distinct id, on behalf of `principal`, and return the results in order.
 
     If the request has an Idempotency-Key, each call gets its own key, with the id appended. The engine then raises

@@ -12,7 +12,7 @@ caller.
 
 import dataclasses
 from collections.abc import AsyncIterator
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 
 from fastapi import Query, Request
 from pydantic import BeforeValidator, Field
@@ -138,9 +138,6 @@ class AuditCheck(Wire):
     broken: int | None = None
     number: int
     hash: str
-
-
-B = TypeVar("B", NewUserBody, ChangeUserBody)
 
 
 @router.get("/me", responses=responses_of(Me, *READ_ERRORS))
@@ -286,7 +283,7 @@ async def _require_user(state: ScopedState, name: str) -> UserInfo:
     return user
 
 
-def _without_password(call: WriteRequest[B]) -> WriteRequest[B]:
+def _without_password[B: (NewUserBody, ChangeUserBody)](call: WriteRequest[B]) -> WriteRequest[B]:
     """Return the write request with a digest of its body that excludes the password.
 
     `execute_once` stores the digest to recognize a repeated request, and a fast hash would make the password easy to

@@ -14,7 +14,7 @@ import hashlib
 import logging
 from collections.abc import Callable
 from functools import partial
-from typing import Annotated, Any, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 from fastapi import Query, Request
 from starlette.responses import Response
@@ -43,8 +43,6 @@ from osprotocol.server.routes import api_router
 from osprotocol.server.signatures import check_signature
 from osprotocol.server.state import RequestState, ScopedState
 from osprotocol.workflow import find_workflow
-
-T = TypeVar("T")
 
 _log = logging.getLogger("osprotocol.server")
 
@@ -141,7 +139,7 @@ async def _parse_body(request: Request) -> Any:
     return await _offload_if_large(len(body), partial(read_body, body, request.headers.get("content-type", "")))
 
 
-async def _offload_if_large(size: int, job: Callable[[], T]) -> T:
+async def _offload_if_large[T](size: int, job: Callable[[], T]) -> T:
     """Call `job`, whose cost grows with the body's `size`; in a thread if the body is large."""
     return await asyncio.to_thread(job) if size > limits.PAYLOAD_BYTES else job()
 

@@ -13,7 +13,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import TypeVar, cast
+from typing import cast
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.tasks import start_task
@@ -32,8 +32,6 @@ _READ_RETRY_S = 1.0
 """The delay before the hub reads again after an error."""
 _RETRY_AFTER_S = 5
 """The ``Retry-After`` for a client that is rejected because too many streams are open."""
-
-E = TypeVar("E", EncodedEvent, Event)
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,7 +209,7 @@ class Hub:
         """Return the scope that removes other workflows from the events that a principal sees."""
         return WorkflowScope(self._engine, principal)
 
-    async def visible_events(self, principal: Principal, events: Iterable[E]) -> list[E]:
+    async def visible_events[E: (EncodedEvent, Event)](self, principal: Principal, events: Iterable[E]) -> list[E]:
         """Return the events that a principal may see. Events about deleted runs are omitted."""
         # An event about a deleted run has an empty `run_id`.
         with_run = [event for event in events if event.run_id]

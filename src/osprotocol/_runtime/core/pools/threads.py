@@ -36,15 +36,13 @@ from contextlib import suppress
 from contextvars import Context
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import Any, ParamSpec, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
 from osprotocol._foundation import limits
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.pools.thread_garbage import ThreadGarbageCollector
 from osprotocol._runtime.django_connections import max_step_threads
 
-P = ParamSpec("P")
-T = TypeVar("T")
 _Job: TypeAlias = tuple[asyncio.Future[Any], Callable[[], Any]]
 """A future, and the function whose outcome it gets. Like `_Outcome`, it is a plain tuple for speed."""
 _Outcome: TypeAlias = tuple[asyncio.Future[Any], Any, BaseException | None]
@@ -125,7 +123,7 @@ class StepThreads(Executor):
         """
         self._retiring.add(threading.get_ident())
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
         """Call a function in a thread. Return an asyncio future, which `run_in_executor` passes on unchanged."""
         future = self._loop.create_future()
         self._jobs.append((future, partial(fn, *args, **kwargs)))

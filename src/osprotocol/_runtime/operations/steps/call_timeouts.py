@@ -9,13 +9,10 @@ The *stop signal* is `current_step().cancelled`, the event that asks code in a t
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.operations.steps.timeouts import Countdown
 from osprotocol.errors import StepTimedOutError
-
-T = TypeVar("T")
 
 
 class CallTimeouts:
@@ -26,7 +23,7 @@ class CallTimeouts:
         self._timeout_ms = timeout_ms
         self._has_expired = False
 
-    async def run(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def run[T](self, call: Callable[[], Awaitable[T]]) -> T:
         """Await a call, and return its result.
 
         If the call takes too long, it is cancelled, and the stop signal is set for its code and for any concurrent

@@ -68,7 +68,7 @@ from osprotocol._values.serialization.codec import StableDump
 from osprotocol.errors import OSProtocolError, StepCrashedError, StepTimedOutError
 from osprotocol.workflow import running
 
-_NOT_STARTED = object()
+_NOT_STARTED = sentinel("_NOT_STARTED")
 """What a thread returns instead of calling the function, if its try was abandoned before the thread started."""
 
 

@@ -7,14 +7,13 @@ ended, so 0 is the last 60 minutes.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from osprotocol._engine.views.durations import OUTCOMES, DurationHistory, median_ms, weighted_count, weighted_median_ms
 from osprotocol._text.format import duration
 from osprotocol.server.console.summaries.chart import Chart, Column, chart
 
-T = TypeVar("T")
-_Median = Callable[[Iterable[T]], int | None]
+type _Median[T] = Callable[[Iterable[T]], int | None]
 """Returns the median duration of samples in milliseconds; None if there are none."""
 _UrlFor = Callable[[str, datetime, datetime], str]
 """Returns the URL that lists the runs that ended with a status between two instants."""
@@ -130,7 +129,7 @@ class _TrendBuilder:
             hours=chart(columns),
         )
 
-    def timing(
+    def timing[T](
         self,
         name: str,
         samples_by_hour: Mapping[int, Sequence[T]],
