@@ -23,7 +23,7 @@ PATH = Path(mirrors.__file__).with_suffix(".pyi")
 _MIRRORS = (
     ("ClientMirror(Mirror)", Client, BlockingClient),
     ("ExecutionRequestsMirror(Mirror)", ExecutionRequests, BlockingExecution),
-    ("ExecutionMirror[R](ExecutionRequestsMirror)", Execution, BlockingExecution),
+    ("ExecutionMirror(ExecutionRequestsMirror, Generic[R_co])", Execution, BlockingExecution),
     ("RequestMirror(Mirror)", Request, BlockingRequest),
     ("ScheduleMirror(Mirror)", Schedule, BlockingSchedule),
 )
@@ -32,7 +32,7 @@ _EXTENDED = ("schedule",)
 _EXAMPLE = re.compile(r"\n\nExample:\n    ```python\n.*?\n    ```", re.DOTALL)
 _HEAD = """# Written by `make docs` from the async classes. Do not edit.
 
-from typing import overload
+from typing import Generic, overload
 from collections.abc import Iterator
 from osprotocol._blocking.handles import BlockingExecution, BlockingListing, BlockingRequest, BlockingSchedule
 from osprotocol._blocking.mirror import Mirror

@@ -21,7 +21,7 @@ def reference() -> str:
     for heading, names in COMMANDS_BY_HEADING.items():
         lines.append(f"| {heading} | {', '.join(f'`{name}`' for name in names)} |")
     lines += ["", "Every command also takes `--db PATH`, `--env-file FILE`, `--json` and `--help`.", ""]
-    root: Any = get_command(app.app)
+    root: Any = get_command(app.load())
     for names in COMMANDS_BY_HEADING.values():
         for name in names:
             lines += _command(root.commands[name])
@@ -30,7 +30,7 @@ def reference() -> str:
 
 def variables() -> str:
     """The options of `osp serve` and `osp worker` with their variables, as a Markdown table."""
-    root: Any = get_command(app.app)
+    root: Any = get_command(app.load())
     found = {name: options_by_variable(root.commands[name]) for name in ("serve", "worker")}
     lines = ["| Variable | Option | Of | Meaning |", "|---|---|---|---|"]
     for variable, option in (found["serve"] | found["worker"]).items():

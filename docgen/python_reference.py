@@ -91,8 +91,8 @@ _FOR_THE_ENGINE = {"Run.start_alone", "People.is_idle", "People.serve"} | {
     f"VirtualClock.{name}" for name in ("now", "call_at", "attach")
 }
 _VARIABLE = (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD)
-_TYPE_VARIABLES = re.compile(r"\[(?:T|R|Any|P, R|\.\.\., Any)\]")
-_UNTOLD = ("None", "Any", "R", "Self")
+_TYPE_VARIABLES = re.compile(r"\[(?:T|R|R_co|Any|P, R|\.\.\., Any)\]")
+_UNTOLD = ("None", "Any", "R", "R_co", "Self")
 _ATTRIBUTE = re.compile(r"^    (\w[\w, ]*): (.*(?:\n {5,}.*)*)", re.MULTILINE)
 
 
@@ -121,8 +121,8 @@ def _table(rows: list[tuple[str, str]]) -> list[str]:
 def _function(module: ModuleType, name: str, found: Any) -> tuple[str, str]:
     if not callable(found):
         return name, f"`{found!r}` in this version."
-    if inspect.ismodule(found):  # a context manager that shares its name with a module
-        return f"with {found.__name__.removeprefix('osprotocol.')}() as client", _summary(inspect.unwrap(found))
+    if found is testing.blocking:
+        return "with testing.blocking() as client", _summary(found)
     before = (
         "await "
         if inspect.iscoroutinefunction(found)
@@ -142,7 +142,10 @@ def _class(found: type) -> list[str]:
         for name in one[1].split(",")
     }
     if issubclass(found, Options):
-        parameters = _signature(found).parameters
+        parameters = {
+            name: one.replace(default=getattr(found, name)) if isinstance(one.default, sentinel) else one
+            for name, one in _signature(found).parameters.items()
+        }
         return lines + _table([(_argument(parameters[name]), meaning) for name, meaning in told.items()])
     if issubclass(found, Enum):
         lines += [f"One of {', '.join(f'`{one.value}`' for one in found)}.", ""]

@@ -1,11 +1,13 @@
 """What `import osprotocol` gives, and what it does not load for that."""
 
+import inspect
 import subprocess
 import sys
 
 import pytest
 
 import osprotocol
+from osprotocol import agents, testing
 
 _LOADED = """
 import sys
@@ -48,6 +50,37 @@ def test_every_public_name_is_there() -> None:
     given: dict[str, object] = {}
     exec("from osprotocol import *", given)
     assert set(osprotocol.__all__) <= set(given)
+
+
+PUBLIC = {name: getattr(module, name) for module in (osprotocol, testing, agents) for name in module.__all__}
+
+
+@pytest.mark.parametrize("name", [name for name, found in PUBLIC.items() if callable(found)])
+def test_public_signatures_can_be_read(name):
+    """Mocks and web frameworks read them, which evaluates the annotations."""
+    found = PUBLIC[name]
+    for function in (
+        [found] if inspect.isfunction(found) else dict(inspect.getmembers(found, inspect.isfunction)).values()
+    ):
+        assert isinstance(inspect.signature(function), inspect.Signature)
+
+
+_AFTER_A_FREEZE = """
+import freezegun, osprotocol, sys
+with freezegun.freeze_time("2020-01-01"):
+    pass
+@osprotocol.workflow
+async def today(ctx):
+    return ctx.now().year > 2020
+print(osprotocol.run(today), *sys.modules.keys() & {"django", "fastapi", "pandas", "psycopg", "sqlalchemy"})
+"""
+
+
+@pytest.mark.slow
+def test_a_tool_that_resolves_all_lazy_imports_loads_no_extra(tmp_path):
+    """freezegun reads every attribute of every module."""
+    told = subprocess.run([sys.executable, "-c", _AFTER_A_FREEZE], capture_output=True, text=True, cwd=tmp_path)
+    assert told.stdout.split() == ["True"], told.stderr
 
 
 def test_dir_shows_what_is_public() -> None:

@@ -1,8 +1,5 @@
 """Durable workflow runs that you can pause, resume, cancel and approve, in SQLite or PostgreSQL."""
 
-from importlib import import_module
-from typing import TYPE_CHECKING
-
 from osprotocol._blocking import blocking, start
 from osprotocol._definition.hooks import around_step, on_start
 from osprotocol._definition.lifespans import lifespan
@@ -24,15 +21,15 @@ from osprotocol.protocol.timeout import Timeout, TimeoutDict
 from osprotocol.task import Task, task
 from osprotocol.workflow import Step, Workflow, step, workflow
 
-if TYPE_CHECKING:
-    from osprotocol._blocking.client import BlockingClient
-    from osprotocol._blocking.handles import BlockingExecution
-    from osprotocol.client import Client
-    from osprotocol.documents import File, Link
-    from osprotocol.execution import Execution
-    from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord
-    from osprotocol.protocol.request import Approval, Delegation, Request, Response
-    from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
+# These need pydantic, which takes longer to import than all the rest.
+lazy from osprotocol._blocking.client import BlockingClient
+lazy from osprotocol._blocking.handles import BlockingExecution
+lazy from osprotocol.client import Client
+lazy from osprotocol.documents import File, Link
+lazy from osprotocol.execution import Execution
+lazy from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord
+lazy from osprotocol.protocol.request import Approval, Delegation, Request, Response
+lazy from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
 
 _keep_enabled(__name__)
 
@@ -94,35 +91,6 @@ __all__ = [
     "task",
     "workflow",
 ]
-
-# These names are imported on first use, because they need pydantic, which takes longer to import than all the rest.
-_MODULES = {
-    "Approval": "protocol.request",
-    "BlockingClient": "_blocking.client",
-    "BlockingExecution": "_blocking.handles",
-    "Client": "client",
-    "Delegation": "protocol.request",
-    "Event": "protocol.events",
-    "Execution": "execution",
-    "ExecutionProgress": "protocol.snapshot",
-    "File": "documents",
-    "Link": "documents",
-    "LogLine": "protocol.events",
-    "Page": "protocol.events",
-    "Part": "protocol.events",
-    "Request": "protocol.request",
-    "Response": "protocol.request",
-    "RunSnapshot": "protocol.snapshot",
-    "StepRecord": "protocol.events",
-    "Waiting": "protocol.snapshot",
-}
-
-if not TYPE_CHECKING:  # a type checker that saw this function would accept every name
-
-    def __getattr__(name: str) -> object:
-        if name not in _MODULES:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
 
 
 def __dir__() -> list[str]:

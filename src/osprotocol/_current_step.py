@@ -6,16 +6,13 @@ their tests, so members that were added after the first release are not abstract
 
 import threading
 from abc import ABC, abstractmethod
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from decimal import Decimal
 
 from osprotocol._definition import transactions
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol.errors import InvalidOptionError
-
-if TYPE_CHECKING:
-    from decimal import Decimal
-
-    from osprotocol.protocol.limit import Limit
+lazy from osprotocol.protocol.limit import Limit
 
 
 class CurrentStep(ABC):

@@ -1,7 +1,7 @@
 """`Schedule`: the handle to a schedule, which starts runs at given times."""
 
 from datetime import datetime, timedelta, tzinfo
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._definition.options import warn_of_rule
 from osprotocol._foundation.ids import check_name
@@ -9,11 +9,9 @@ from osprotocol._lifecycle.ticks import rule_text
 from osprotocol.engine import NewSchedule
 from osprotocol.errors import InvalidOptionError
 from osprotocol.execution import Execution
-
-if TYPE_CHECKING:
-    from osprotocol._run import Run
-    from osprotocol.engine import Engine, ScheduleAction
-    from osprotocol.protocol.schedule import Overlap, ScheduleInfo
+lazy from osprotocol._run import Run
+lazy from osprotocol.engine import Engine, ScheduleAction
+lazy from osprotocol.protocol.schedule import Overlap, ScheduleInfo
 
 
 class Schedule:

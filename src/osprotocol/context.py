@@ -8,20 +8,17 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, Protocol, overload
+from typing import Any, Literal, NoReturn, Protocol, overload
+lazy from uuid import UUID
+
+lazy from pydantic import TypeAdapter
 
 from osprotocol._current_step import CurrentStep as CurrentStep
 from osprotocol._definition.context_requests import ContextRequests
 from osprotocol._saga import Saga
 from osprotocol.errors import NoClientError
 from osprotocol.workflow import OwnCode, Workflow, running
-
-if TYPE_CHECKING:
-    from uuid import UUID
-
-    from pydantic import TypeAdapter
-
-    from osprotocol._run import Run
+lazy from osprotocol._run import Run
 
 
 class OneArgument[T, R](Protocol):

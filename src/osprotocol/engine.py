@@ -480,7 +480,7 @@ class Engine(Protocol):
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         """Return the same events as `read_events`, without their potentially large values."""
 
-    async def whole(self, holder: Holder) -> Holder:
+    async def whole[H: Holder](self, holder: H) -> H:
         """Return an event, step or request with its preview replaced by the value, if that is at most 1 MiB."""
 
     def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:

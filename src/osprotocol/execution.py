@@ -22,7 +22,7 @@ from collections.abc import (
 )
 from contextlib import contextmanager
 from datetime import timedelta
-from typing import Any, Literal, cast
+from typing import Any, Generic, Literal, cast
 
 from osprotocol._client.attend import RequestAttendant
 from osprotocol._client.cancel_verdict import CancelVerdict
@@ -31,6 +31,7 @@ from osprotocol._client.gates import Gates
 from osprotocol._client.responder import Responder, call_of, check_text, execute, message_of
 from osprotocol._client.run_errors import error_of
 from osprotocol._foundation import limits
+from osprotocol._foundation.variance import R_co
 from osprotocol._lifecycle import commands as c
 from osprotocol._values.json import decode
 from osprotocol._values.large import expand_placeholder, large_value_in
@@ -55,29 +56,29 @@ _NOT_YET: Any = None
 """The value of `Execution._update` until the first update arrives, while `start` or `get` creates the handle."""
 
 
-class _Result[R]:
+class _Result(Generic[R_co]):
     """The value of `Execution.result`. Any tasks may await it any number of times; calling it returns a coroutine."""
 
     __slots__ = ("_execution",)
 
-    def __init__(self, execution: Execution[R]) -> None:
+    def __init__(self, execution: Execution[R_co]) -> None:
         self._execution = execution
 
-    def __await__(self) -> Generator[Any, None, R]:
+    def __await__(self) -> Generator[Any, None, R_co]:
         return self._execution._result().__await__()
 
-    def __call__(self) -> Coroutine[Any, Any, R]:
+    def __call__(self) -> Coroutine[Any, Any, R_co]:
         return self._execution._result()
 
 
-class Execution[R](ExecutionRequests):
+class Execution(ExecutionRequests, Generic[R_co]):
     """The handle to a started run: await its result, watch it, control it and answer its requests.
 
     `status`, `progress` and `waiting_on` are live in the process that executes the run. Elsewhere they are up to 50 ms
     old.
     """
 
-    def __init__(self, engine: Engine, workflow: Workflow[..., R] | None = None) -> None:
+    def __init__(self, engine: Engine, workflow: Workflow[..., R_co] | None = None) -> None:
         self._engine = engine
         self._workflow = workflow
         self._update: Update = _NOT_YET
@@ -207,7 +208,7 @@ class Execution[R](ExecutionRequests):
         return list(map(self._responder.bind, self._update.requests()))
 
     @property
-    def result(self) -> _Result[R]:
+    def result(self) -> _Result[R_co]:
         """The result of the run: ``await execution.result``. For `asyncio.create_task`, use ``execution.result()``.
 
         Cancelling a task that awaits the result does not cancel the run.
@@ -292,7 +293,7 @@ class Execution[R](ExecutionRequests):
         """
         return Codec[dict[str, Any]](Any, "state").load(await self._engine.state(self.id))
 
-    async def refresh(self) -> Execution[R]:
+    async def refresh(self) -> Execution[R_co]:
         """Read the current state of the run from the database or server."""
         self._on_update(await self._engine.get(self.id))
         return self
@@ -360,7 +361,7 @@ class Execution[R](ExecutionRequests):
             raise UncommittedRunError(self.id) from None
         self._is_committed = True
 
-    async def _result(self) -> R:
+    async def _result(self) -> R_co:
         """Wait for the run's end, and return its result or raise its error."""
         # Only a note for the alerts: this caller will see a failure of the run, unless it gives up.
         self._engine.notices.await_result(self._update.run_id)
@@ -380,7 +381,7 @@ class Execution[R](ExecutionRequests):
             data = expand_placeholder(value)
             if data is value and (large := large_value_in(value)) is not None:
                 data = await self._read(large.digest)
-            output: R = (Codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
+            output: R_co = (Codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
             return output
         raise error_of(self.snapshot)
 
@@ -594,7 +595,7 @@ class Execution[R](ExecutionRequests):
                 await CancelVerdict(queue).wait()
         return "cancelled" if self.status is RunStatus.CANCELLED else "cancelling"
 
-    async def retry(self, *, again: bool = False, by: str | None = None) -> Execution[R]:
+    async def retry(self, *, again: bool = False, by: str | None = None) -> Execution[R_co]:
         """Retry a failed or cancelled run as a new run. Completed steps are kept, and failed ones run again.
 
         Approvals are kept too, except in a second retry, which requests them again like `fork`.
@@ -622,7 +623,7 @@ class Execution[R](ExecutionRequests):
         # A retry has no `after_step`.
         return await self._take_over("retry", None, again, by)
 
-    async def fork(self, after_step: str | None = None, *, by: str | None = None) -> Execution[R]:
+    async def fork(self, after_step: str | None = None, *, by: str | None = None) -> Execution[R_co]:
         """Start a new run that keeps the journal of this run up to a completed step.
 
         The new run requests the kept approvals again, unless one vote was enough and `by` may cast it. Kept steps
@@ -649,9 +650,9 @@ class Execution[R](ExecutionRequests):
         # False is `again`, which applies only to a retry.
         return await self._take_over("fork", after_step, False, by)
 
-    async def _take_over(self, kind: str, after_step: str | None, again: bool, by: str | None) -> Execution[R]:
+    async def _take_over(self, kind: str, after_step: str | None, again: bool, by: str | None) -> Execution[R_co]:
         """Start the successor of the run, and return its handle. `kind` is ``retry`` or ``fork``."""
-        execution: Execution[R] = Execution(self._engine, self._workflow)
+        execution: Execution[R_co] = Execution(self._engine, self._workflow)
         listener = execution._on_update
         execution._begin(await self._engine.take_over(self.id, kind, after_step, listener, again=again, by=by))
         if self.status.is_final or self.snapshot.successor != execution.id:

@@ -199,7 +199,7 @@ def test_importing_the_terminal_imports_nothing_heavy() -> None:
     """`import osprotocol.cli` needs neither Typer nor Rich nor SQLite, and the commands load without Rich."""
     code = (
         "import sys, osprotocol.cli; assert not {'typer', 'rich', 'apsw'} & set(sys.modules);"
-        "from osprotocol.cli.app import app;"
+        "from osprotocol.cli.app import load; app = load();"
         "assert not {'rich.console', 'rich.live', 'apsw'} & set(sys.modules), sys.modules"
     )
     said = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)

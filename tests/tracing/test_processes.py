@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from osprotocol._tracing.contexts import from_headers
-from osprotocol.testing.blocking import connect_blocking
+from osprotocol.testing import blocking
 from tests.cli.terminal import InBackground, osp_process
 from tests.patience import PATIENCE_S
 from tests.tracing.flows import child, of_child
@@ -73,7 +73,7 @@ def test_one_trace_across_a_kill_and_a_step_process(tmp_path: Path) -> None:
 
 
 def test_a_blocking_start_joins_the_span_of_its_thread(traces: Recording) -> None:  # noqa: F811
-    with connect_blocking() as client:
+    with blocking() as client:
         with span("view"):
             handle = client.start(child)
         handle.result()

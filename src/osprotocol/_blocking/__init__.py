@@ -7,14 +7,12 @@ loop if the program has none. These modules are imported at first use, to keep `
 """
 
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._blocking.forks import no_fork
 from osprotocol.task import Task
 from osprotocol.workflow import Workflow
-
-if TYPE_CHECKING:
-    from osprotocol._blocking.client import BlockingClient
+lazy from osprotocol._blocking.client import BlockingClient, DetachedClient
 
 
 def blocking(*, detached: bool = False) -> BlockingClient:
@@ -46,8 +44,6 @@ def blocking(*, detached: bool = False) -> BlockingClient:
 
 @cache
 def _shared_client(detached: bool) -> BlockingClient:
-    from osprotocol._blocking.client import BlockingClient, DetachedClient
-
     return DetachedClient() if detached else BlockingClient()
 
 

@@ -25,7 +25,7 @@ import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import Context, copy_context
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import osprotocol._engine.signals
 import osprotocol._sqlite.locks  # noqa: F401 - see `at_fork` below
@@ -42,9 +42,7 @@ from osprotocol._sqlite.database import BUSY_TIMEOUT_MS, file_identity
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.client import Client
 from osprotocol.connect import connect
-
-if TYPE_CHECKING:
-    from osprotocol._blocking.direct import DirectStarter
+lazy from osprotocol._blocking.direct import DirectStarter, SqliteDirectStarter
 
 _PAUSE_TIMEOUT_S: Final = BUSY_TIMEOUT_MS / 1_000 + 5
 """How long a fork waits for the work in progress. This is longer than a commit waits for a locked SQLite file."""
@@ -104,9 +102,6 @@ class _SharedClient:
 
     def _new_direct(self, client: Client) -> DirectStarter:
         """Return the fast path for PostgreSQL (no `path`) or SQLite."""
-        # Import here, so that a client over HTTP does not load the embedded engine.
-        from osprotocol._blocking.direct import DirectStarter, SqliteDirectStarter
-
         path, opened_identity = self.path, self._file_identity
         if path is None:
             return DirectStarter(self.engine)

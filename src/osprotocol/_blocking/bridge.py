@@ -25,6 +25,7 @@ from osprotocol._foundation.urls import is_server
 from osprotocol._store.interface import Reader
 from osprotocol.client import Client
 from osprotocol.errors import NotSupportedError, RunNotFoundError
+lazy from osprotocol._engine.engine import EmbeddedEngine
 
 __all__ = [
     "ExecutingRun",
@@ -91,7 +92,6 @@ def _read[T](query: Callable[[Reader, int], T]) -> T:
     Raises:
         NotSupportedError: the client is connected to a server instead of a database.
     """
-    from osprotocol._engine.engine import EmbeddedEngine
 
     async def read(client: Client) -> T:
         engine = engine_of(client)

@@ -8,7 +8,7 @@ imports modules and builds types.
 
 from collections.abc import Iterable
 from datetime import timedelta, tzinfo
-from typing import Any
+from typing import Any, Generic
 
 from osprotocol._blocking import starts
 from osprotocol._blocking.forks import no_fork
@@ -17,6 +17,7 @@ from osprotocol._blocking.mirrors import ClientMirror
 from osprotocol._blocking.routes import Route, current_route
 from osprotocol._client.many import in_caller_order
 from osprotocol._client.start_labels import with_caller_labels
+from osprotocol._foundation.variance import R_co
 from osprotocol._run import Run, check_workflow
 from osprotocol.client import Client, create_runs
 from osprotocol.context import OneArgument
@@ -96,14 +97,14 @@ class DetachedClient(BlockingClient):
     _is_detached = True
 
 
-class BlockingRun[R]:
+class BlockingRun(Generic[R_co]):
     """A configured run that is not started, like `Run`. Nothing is stored before `start()`."""
 
-    def __init__(self, client: BlockingClient, run: Run[R]) -> None:
+    def __init__(self, client: BlockingClient, run: Run[R_co]) -> None:
         self.workflow, self.options = run.workflow, run.options
         self._client = client
         self._run = run
-        self._execution: BlockingExecution[R] | None = None
+        self._execution: BlockingExecution[R_co] | None = None
 
     @property
     def id(self) -> str | None:
@@ -115,7 +116,7 @@ class BlockingRun[R]:
         """The run's status; `pending` before the start."""
         return RunStatus.PENDING if self._execution is None else self._execution.status
 
-    def start(self) -> BlockingExecution[R]:
+    def start(self) -> BlockingExecution[R_co]:
         """Start the run and return its handle. A second call returns the same handle."""
         if self._execution is None:
             [self._execution] = self._client._store([self._run], is_many=False)

@@ -29,6 +29,7 @@ from osprotocol._client.pagination import Listing
 from osprotocol._client.responder import Responder, current_prompt
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.variance import R_co
 from osprotocol._schedule import Schedule
 from osprotocol.client import Client
 from osprotocol.errors import InvalidOptionError, NoClientError, RunNotFoundError, UncommittedRunError
@@ -37,15 +38,13 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.workflow import Workflow
-
-if TYPE_CHECKING:
-    from osprotocol._blocking.direct import DirectStarter, StartedRun
+lazy from osprotocol._blocking.direct import DirectStarter, StartedRun
 
 
-class BlockingExecution[R](ExecutionMirror[R]):
+class BlockingExecution(ExecutionMirror[R_co]):
     """The handle to a run, for code without an event loop. It has the members of `Execution`, without ``await``."""
 
-    def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R] | None) -> None:
+    def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R_co] | None) -> None:
         self._bound_route = route
         self._id = run_id
         self._workflow = workflow
@@ -60,7 +59,7 @@ class BlockingExecution[R](ExecutionMirror[R]):
         self._error: Exception | None = None
         """Set by `django/transactions.py` if a start that waited for a commit has failed. Using the handle then raises
         it."""
-        self._held: list[Execution[R]] = []
+        self._held: list[Execution[R_co]] = []
         """Empty, or the async handle. Freeing an async handle unregisters it from its engine, which only the loop may
         do, but any thread may free this object. So the route keeps this list, and empties it on the loop afterwards."""
 
@@ -84,7 +83,7 @@ class BlockingExecution[R](ExecutionMirror[R]):
     def _route(self) -> Route:
         return self._bound_route
 
-    async def _source(self, client: Client) -> Execution[R]:
+    async def _source(self, client: Client) -> Execution[R_co]:
         """Return the async handle for the run, and create it first if there is none for this client."""
         if self._error is not None:
             raise self._error
@@ -122,7 +121,7 @@ class BlockingExecution[R](ExecutionMirror[R]):
             return RunStatus.PENDING
         return status
 
-    def result(self, timeout: float | timedelta | None = None) -> R:
+    def result(self, timeout: float | timedelta | None = None) -> R_co:
         """Wait until the run ends, and return its result.
 
         Args:
@@ -150,10 +149,10 @@ class BlockingExecution[R](ExecutionMirror[R]):
                 # Loading may import modules and build types, whose locks a child that is forked meanwhile would
                 # inherit.
                 with no_fork():
-                    output: R = self._workflow.output.load(started.result)
+                    output: R_co = self._workflow.output.load(started.result)
                 return output
 
-        async def result_on_loop(client: Client) -> R:
+        async def result_on_loop(client: Client) -> R_co:
             execution = await self._source(client)
             if timeout is not None:
                 # `await_result` does not wait. It registers this caller, so that a failure of the run is logged at INFO

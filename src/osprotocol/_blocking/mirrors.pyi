@@ -7,7 +7,7 @@ from collections.abc import (
 )
 from datetime import datetime, timedelta, tzinfo
 from pathlib import Path
-from typing import Any, Generic, Literal, TypeVar, overload
+from typing import Any, Generic, Literal, overload
 
 from pydantic import TypeAdapter
 
@@ -15,6 +15,7 @@ from osprotocol._blocking.handles import BlockingExecution, BlockingListing, Blo
 from osprotocol._blocking.mirror import Mirror
 from osprotocol._client.filters import Labels, Statuses
 from osprotocol._foundation import limits
+from osprotocol._foundation.variance import R_co
 from osprotocol._run import Run
 from osprotocol.documents import File
 from osprotocol.protocol._stream import StreamItem
@@ -29,10 +30,6 @@ from osprotocol.protocol.schedule import Overlap
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.workflow import Workflow
-
-R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
-T = TypeVar("T")
 
 class ClientMirror(Mirror):
     @property
@@ -58,7 +55,7 @@ class ClientMirror(Mirror):
             AmbiguousRunIdError: several runs match.
         """
     @overload
-    def get(self, run_id: str, workflow: Workflow[..., R]) -> BlockingExecution[R]:
+    def get[R](self, run_id: str, workflow: Workflow[..., R]) -> BlockingExecution[R]:
         """Return the handle to a run.
 
         Args:
@@ -497,7 +494,7 @@ class ExecutionRequestsMirror(Mirror):
             InvalidTransitionError: the run has ended.
         """
     @overload
-    def wait_for_approval(
+    def wait_for_approval[T](
         self,
         message: str = "Continue?",
         *,
@@ -553,7 +550,7 @@ class ExecutionRequestsMirror(Mirror):
             InvalidTransitionError: the run has ended.
         """
     @overload
-    def wait_for_input(
+    def wait_for_input[T](
         self, prompt: str, type: type[T] | TypeAdapter[T], *, timeout: float | timedelta | None = None
     ) -> T:
         """Add a gate to the run: it stops before its next step until a person answers. Returns the answer.

@@ -10,12 +10,10 @@ import weakref
 from collections import deque
 from contextlib import suppress
 from contextvars import Context
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from osprotocol.errors import OSProtocolError
-
-if TYPE_CHECKING:
-    from osprotocol.client import Client
+lazy from osprotocol.client import Client
 
 _BATCH_DELAY_S: Final = 0.05
 """How long new handles are collected, so that all starts in this time wake the event loop only once."""

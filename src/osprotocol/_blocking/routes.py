@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from osprotocol._blocking.background import background, temporary_background
 from osprotocol._blocking.call import BlockingCall, LoopBlockedError, call_soon, reject_own_loop
@@ -28,10 +28,7 @@ from osprotocol.client import Client
 from osprotocol.connect import target_of
 from osprotocol.errors import BlockingCallError, EngineClosedError, ForkedProcessError
 from osprotocol.workflow import OwnCode, running
-
-if TYPE_CHECKING:
-    from osprotocol._blocking.direct import DirectStarter
-
+lazy from osprotocol._blocking.direct import DirectStarter
 
 START_TIMEOUT_S = 5.0
 """How long a start waits for the connected client's loop to respond, before it uses the background client instead."""

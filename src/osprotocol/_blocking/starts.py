@@ -17,6 +17,7 @@ from osprotocol._client.many import store_runs
 from osprotocol._run import Run
 from osprotocol.client import Client
 from osprotocol.protocol.run import RunOptions
+lazy from osprotocol._engine.runs.start import accept
 
 Handles = list[BlockingExecution[Any]]
 
@@ -74,9 +75,6 @@ class StartBatch:
 
         With the option `connection`, the run is stored only after that connection has committed.
         """
-        # Import here, so that a client over HTTP does not load the embedded engine.
-        from osprotocol._engine.runs.start import accept
-
         workflow = self.runs[0].workflow
         # Build the command `Start` from the encoded arguments. None means that no further starter is named.
         start = engine.worker.starts.build(workflow, self.runs[0]._data, self.options, None, engine.person)

@@ -1,9 +1,8 @@
 """The engine behind a client, for the package's own entry points: the terminal, the server and the test tools."""
 
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
-if TYPE_CHECKING:
-    from osprotocol.engine import Engine
+lazy from osprotocol.engine import Engine
 
 
 class _Handle(Protocol):

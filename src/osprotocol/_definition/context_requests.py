@@ -6,14 +6,12 @@ This file holds their public signatures and docstrings. `_runtime/operations/con
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, overload
+from typing import Any, overload
+
+lazy from pydantic import TypeAdapter
 
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
-
-if TYPE_CHECKING:
-    from pydantic import TypeAdapter
-
-    from osprotocol.protocol.request import Approval
+lazy from osprotocol.protocol.request import Approval
 
 
 class ContextRequests(ABC):

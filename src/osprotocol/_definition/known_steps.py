@@ -5,12 +5,10 @@ The references are weak, so a step that nothing else refers to drops out.
 
 import weakref
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from osprotocol._definition.options import StepOptions
-
-if TYPE_CHECKING:
-    from osprotocol._values.serialization.codec import Codec
+lazy from osprotocol._values.serialization.codec import Codec
 
 
 class KnownStep(Protocol):

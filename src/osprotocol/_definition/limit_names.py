@@ -5,14 +5,12 @@ admit more work than it seems to. Either kind can be defined first, so there is 
 """
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from osprotocol._definition.known_steps import options_of_steps
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions
-
-if TYPE_CHECKING:
-    from osprotocol.protocol.limit import Limit
+lazy from osprotocol.protocol.limit import Limit
 
 
 class DeclaredWorkflow(Protocol):

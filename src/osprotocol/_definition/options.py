@@ -17,7 +17,8 @@ from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
 from functools import cache
 from inspect import Parameter
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import logging
 
 from osprotocol._definition.transactions import TransactionSource
 from osprotocol._foundation.clock import SystemClock
@@ -31,9 +32,9 @@ from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, RunOptionsDict, no_options
 from osprotocol.protocol.timeout import Timeout
-
-if TYPE_CHECKING:
-    from osprotocol.protocol.limit import Limit
+lazy from osprotocol._lifecycle.cron import oversized_step
+lazy from osprotocol._lifecycle.ticks import check_rule, rule_text
+lazy from osprotocol.protocol.limit import Limit
 
 _SETTINGS = ("name", "version", "title", "options", "strict", "queue", "keep", "keep_stream", "schedule", "zone")
 _RUN_OPTIONS = (
@@ -128,8 +129,6 @@ def step_options(keywords: dict[str, Any]) -> dict[str, Any]:
 def _check_step_limit(limit: Any, option: str) -> None:
     if limit is None:
         return
-    from osprotocol.protocol.limit import Limit  # most programs never need it
-
     if not isinstance(limit, Limit):
         examples = "Limit(5), or Limit(starts=10, per=1)"
         raise InvalidOptionError(option, f"must be a Limit, such as {examples}, not {limit!r:.60}")
@@ -182,8 +181,6 @@ def validate_schedule(workflow: str, rule: Any, zone: Any, parameters: Sequence[
         if zone is not None:
             raise InvalidOptionError(f"{workflow}.zone", "is the time zone of a schedule; add schedule=, or remove it")
         return None
-    from osprotocol._lifecycle.ticks import check_rule, rule_text
-
     if not isinstance(rule, str | timedelta):
         problem = f"must be a cron rule such as '0 2 * * *', or a timedelta, not {rule!r:.60}"
         raise InvalidOptionError(f"{workflow}.schedule", problem)
@@ -212,10 +209,6 @@ def warn_of_rule(name: str, rule: str) -> None:
 
     This is not an error, because earlier releases accepted such rules.
     """
-    import logging
-
-    from osprotocol._lifecycle.cron import oversized_step
-
     if problem := oversized_step(rule):
         logging.getLogger("osprotocol").warning("schedule %s: %s", name, problem)
 

@@ -6,6 +6,8 @@ has chosen.
 
 from collections.abc import Collection, Iterable
 from typing import Any
+lazy import logging
+lazy from difflib import get_close_matches
 
 from osprotocol._foundation.ids import check_name, check_queue
 from osprotocol.errors import InvalidOptionError
@@ -45,9 +47,6 @@ def warn_of_undeclared(queues: frozenset[str], declared: Collection[str]) -> Non
     """Log a warning for each of a worker's `queues` that no workflow has `declared`, since it may be misspelled."""
     declared_names = sorted({DEFAULT_QUEUE, *declared})
     for name in sorted(queues.difference(declared_names)):
-        import logging
-        from difflib import get_close_matches  # slow to import
-
         logging.getLogger("osprotocol").warning(
             "no workflow of this process has the queue %r, so it gets only the runs that are started with that queue%s",
             name,

@@ -11,15 +11,14 @@ False if the task has ``keep=0``.
 import functools
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Never, NoReturn
+from typing import Any, Never, NoReturn
 
 from osprotocol._values.inspection.annotations import Annotations, deferred, parameters_of
 from osprotocol.errors import WorkflowDefinitionError
-
-if TYPE_CHECKING:
-    from osprotocol._text.titles import Title
-    from osprotocol._values.serialization.codec import Codec
-    from osprotocol.codec import StepCodec
+lazy from osprotocol._text.titles import Title
+lazy from osprotocol._values.serialization.codec import Codec, CustomCodec
+lazy from osprotocol._values.serialization.task_result import TaskResultCodec
+lazy from osprotocol.codec import StepCodec
 
 
 def step_result_codec(annotations: Annotations, what: str, is_task_kept: bool | None) -> Codec[Any]:
@@ -39,8 +38,6 @@ def title_template(
     `option` names the setting in errors. `first` is the index of the first parameter that the template may use, which
     lets a workflow skip its context.
     """
-    from osprotocol._text.titles import Title
-
     parameters = parameters_of(function)[first:]
     types = annotations.resolvable(*(parameter.name for parameter in parameters))
     title = Title(option, text, parameters, types)
@@ -59,9 +56,6 @@ def result_codec(
     annotation: Any, what: str, *, is_step_result: bool = False, is_task_kept: bool | None = None
 ) -> Codec[Any]:
     """Return the codec of a result with that annotation."""
-    from osprotocol._values.serialization.codec import Codec  # loads pydantic, which is slow to import
-    from osprotocol._values.serialization.task_result import TaskResultCodec
-
     # A workflow that always ends with `ctx.continue_with` never returns, and may be annotated that way.
     annotation = None if annotation in (NoReturn, Never) else annotation
     if is_task_kept is None:
@@ -71,6 +65,4 @@ def result_codec(
 
 def custom_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
     """Return the codec of a step that has ``codec=``."""
-    from osprotocol._values.serialization.codec import CustomCodec
-
     return CustomCodec(codec, what)

@@ -33,12 +33,12 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.retry import Retry, RetryDict
 from osprotocol.protocol.timeout import Timeout, TimeoutDict
+lazy from osprotocol.codec import StepCodec
+lazy from osprotocol.protocol.limit import Limit
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # A dataclass would resolve a lazy import at once.
     from osprotocol._text.titles import Title
     from osprotocol._values.serialization.codec import Codec
-    from osprotocol.codec import StepCodec
-    from osprotocol.protocol.limit import Limit
 
 
 class Step[**P, R](Protocol):
@@ -52,7 +52,7 @@ class Step[**P, R](Protocol):
     @overload
     def __get__(self, instance: None, owner: Any = None, /) -> Step[P, R]: ...
     @overload
-    def __get__[**Q, R](self: Step[Concatenate[Any, Q], R], instance: object, owner: Any = None, /) -> Step[Q, R]: ...
+    def __get__[**Q, T](self: Step[Concatenate[Any, Q], T], instance: object, owner: Any = None, /) -> Step[Q, T]: ...
 
     def with_options(
         self,

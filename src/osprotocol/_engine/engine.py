@@ -97,6 +97,7 @@ from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.workflow import Workflow, find_workflow, known_workflows
+lazy from osprotocol._runtime.operations.steps.transactional import check_declared_transactions
 
 _MAX_CACHED_KEYS = 1_000
 _STARTS_PER_COMMIT = 250
@@ -216,8 +217,6 @@ class EmbeddedEngine:
             await self.lifespans.enter()
             self.shutdown.track_subprocesses()
             if process_exit.is_ours:  # elsewhere, the program may still configure its databases
-                from osprotocol._runtime.operations.steps.transactional import check_declared_transactions
-
                 check_declared_transactions()
             self._stop_monitoring = self._backend.start_monitoring(self.worker, log_level)
             self._membership = Membership(self.worker, self._on_membership_check)
@@ -609,7 +608,7 @@ class EmbeddedEngine:
         listen = self.router.listeners.add
         return follower.follow(self.store, self.readers, self.worker.running.parts, listen, self._check_open)
 
-    async def whole(self, holder: Holder) -> Holder:
+    async def whole[H: Holder](self, holder: H) -> H:
         if not bytes_to_inline(holder):
             return holder
         return await self.readers.read(lambda reader: with_whole_value(reader, holder), needs=())

@@ -20,16 +20,14 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from osprotocol._foundation.exit import CLEANUP_S, process_exit
 from osprotocol._foundation.platform import STOP_SIGNALS, at_fork
 from osprotocol._runtime.operations.steps.interruption import is_interrupted, note_interruption
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
-
-if TYPE_CHECKING:
-    from osprotocol._engine.engine import EmbeddedEngine
+lazy from osprotocol._engine.engine import EmbeddedEngine
 
 _DEFAULT_HANDLER_BY_SIGNAL: dict[signal.Signals, Any] = dict.fromkeys(STOP_SIGNALS, signal.SIG_DFL)
 """The handler that each stop signal has in a new Python process."""

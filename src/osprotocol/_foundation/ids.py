@@ -8,13 +8,10 @@ operating system's randomness.
 import hashlib
 import random
 import re
-from typing import TYPE_CHECKING
+lazy from uuid import UUID, uuid4
 
 from osprotocol._foundation import limits
 from osprotocol.errors import InvalidNameError, InvalidOptionError
-
-if TYPE_CHECKING:
-    from uuid import UUID
 
 _ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz"
 _TIME_CHARACTERS = 9
@@ -91,8 +88,6 @@ class Ids:
 
 def random_uuid() -> str:
     """Return a UUID that is unique across passes and processes, even in a test that seeds `Ids`."""
-    from uuid import uuid4  # slow to import, since it loads `platform`
-
     return str(uuid4())
 
 
@@ -104,8 +99,6 @@ def derived_id(*parts: str) -> str:
 
 def derived_uuid(seed: str, position: str) -> UUID:
     """Return the version 4 UUID that is determined by a run's seed and an operation's position."""
-    from uuid import UUID
-
     digest = hashlib.sha256(f"uuid\x00{seed}\x00{position}".encode()).digest()
     return UUID(bytes=digest[:16], version=4)
 

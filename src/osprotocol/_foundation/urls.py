@@ -10,6 +10,7 @@ import os
 import re
 from functools import cache
 from typing import Any, Final
+lazy from urllib.parse import unquote
 
 from osprotocol._foundation.platform import system
 from osprotocol.errors import InvalidOptionError
@@ -49,8 +50,6 @@ def text_of(url: Any) -> str:
     if isinstance(url, str | os.PathLike):
         return without_line_end(os.fsdecode(url))
     if _is_pydantic_url(url):
-        from urllib.parse import unquote
-
         # Pydantic has escaped the path, but what follows the prefix ``sqlite:`` is taken literally.
         return unquote(text) if (text := str(url)).startswith("sqlite:") else text
     # SQLAlchemy's `str()` hides the password. Naming the driver makes `path_of` apply SQLAlchemy's rules for paths.
@@ -165,8 +164,6 @@ def _reject_unexpanded_variables(path: str) -> str:
 
 def _sqlalchemy_path(rest: str) -> str:
     """Return the file named by `rest`, the part of a SQLAlchemy URL after ``://``."""
-    from urllib.parse import unquote
-
     # `rest` begins with the slash that ends the empty host, which is not part of the path.
     path = unquote(rest[1:])
     if not rest.startswith("/") or path in ("", ":memory:") or "?" in rest or "\x00" in path or may_have_password(path):

@@ -17,6 +17,8 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+lazy from osprotocol._values.json import encode
+
 NO_LABELS: Final = "{}"
 _TITLE: Final = ""
 _QUEUE: Final = "=queue"
@@ -76,8 +78,6 @@ class RunLabels:
 
     def format(self) -> str:
         """Return the text of the column."""
-        from osprotocol._values.json import encode  # `import osprotocol` must not load pydantic
-
         return encode(self._stored)
 
     @property

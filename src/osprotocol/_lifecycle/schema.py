@@ -20,6 +20,7 @@ from itertools import accumulate, islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from pydantic_core import from_json, to_json
+lazy import jsonschema_rs
 
 from osprotocol._lifecycle.schema_errors import Strictness as Strictness
 from osprotocol._lifecycle.schema_errors import problems_from
@@ -218,8 +219,6 @@ def _build_validator(root: Subschema, problems: list[tuple[str, str]]) -> Valida
 
     Each keyword that the library rejects is removed from `root`, and reported by appending to `problems`.
     """
-    import jsonschema_rs
-
     for _ in range(_MAX_REPAIRS):
         try:
             return jsonschema_rs.validator_for(

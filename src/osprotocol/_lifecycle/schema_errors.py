@@ -13,16 +13,14 @@ import sys
 from collections.abc import Collection, Iterable, Iterator
 from enum import Enum
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from pydantic_core import SchemaValidator, ValidationError, core_schema, to_json
+lazy from jsonschema_rs import ValidationError as Error
 
 from osprotocol._lifecycle.schema_formats import TYPE_FORMAT
 from osprotocol._lifecycle.schema_patterns import BACKTRACKING_PATTERN, LINEAR_PATTERN
 from osprotocol._values.problems import path_of
-
-if TYPE_CHECKING:
-    from jsonschema_rs import ValidationError as Error
 
 
 class Strictness(Enum):

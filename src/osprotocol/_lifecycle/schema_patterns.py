@@ -10,6 +10,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from pydantic_core import SchemaError, SchemaValidator, core_schema
+lazy import jsonschema_rs
 
 LINEAR_PATTERN: Final = "x-linearPattern"
 BACKTRACKING_PATTERN: Final = "x-backtrackingPattern"
@@ -56,8 +57,5 @@ def _compile(pattern: str) -> tuple[str, Callable[[str], bool]]:
     try:
         return LINEAR_PATTERN, SchemaValidator(core_schema.str_schema(pattern=pattern)).isinstance_python
     except SchemaError:
-        # Pydantic's linear engine has rejected the pattern, so it needs backtracking or is invalid.
-        import jsonschema_rs
-
         options = jsonschema_rs.FancyRegexOptions(backtrack_limit=_MAX_BACKTRACKING_STEPS)
         return BACKTRACKING_PATTERN, jsonschema_rs.validator_for({"pattern": pattern}, pattern_options=options).is_valid

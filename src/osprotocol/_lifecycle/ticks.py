@@ -13,6 +13,8 @@ from itertools import islice, takewhile
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
+lazy from cronsim import CronSim, CronSimError
+
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, from_datetime, to_datetime
 from osprotocol._foundation.durations import read_duration
@@ -57,8 +59,6 @@ class Rule(NamedTuple):
             while True:
                 yield tick
                 tick += interval_us
-        from cronsim import CronSim  # Imported here, so that only processes with schedules pay for it.
-
         previous_tick = instant
         fields = _CRON_BY_NAME.get(self.text, self.text)
         for moment in CronSim(fields, to_datetime(instant).astimezone(zone_named(self.zone))):
@@ -151,8 +151,6 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
     Raises:
         InvalidOptionError: the text is not a rule, the time zone is unknown, or the rule is never due.
     """
-    from cronsim import CronSimError
-
     zone = zone_named(zone).key
     text = _plain_rule(" ".join(str(text).split()))
     seconds = text.removeprefix(_EVERY)

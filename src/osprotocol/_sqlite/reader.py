@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import apsw
+lazy from apsw.ext import query_info
 
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._sqlite.database import translate_errors
@@ -85,8 +86,6 @@ class SqliteReader(Reader):
         # Run the query again with each text column cast to bytes, and decode those leniently.
         sql = QUERIES.get(query, query)
         with self.reading() as connection:
-            from apsw.ext import query_info  # slow to import, and only needed for damaged text
-
             names = [f"c{number}" for number, _ in enumerate(query_info(connection, sql).description)]
             raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
             # Only names generated here are interpolated into one of our own queries.

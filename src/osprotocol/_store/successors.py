@@ -9,7 +9,7 @@ of its own. `note_from_snapshots` is for the command line, which may have no dat
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode
@@ -17,9 +17,7 @@ from osprotocol.engine import Engine
 from osprotocol.errors import InvalidTransitionError, RequestError, RunError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-
-if TYPE_CHECKING:  # The command line imports this module, and may need no store.
-    from osprotocol._store.reader_pool import ReaderPool
+lazy from osprotocol._store.reader_pool import ReaderPool
 
 REJECTIONS = (InvalidTransitionError, RequestError)
 """The errors that an action on an ended run raises."""

@@ -14,7 +14,9 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from textwrap import indent
-from typing import TYPE_CHECKING
+
+lazy from rich.console import Console
+lazy from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
 from osprotocol._foundation import debugger
 from osprotocol._terminal.status_line import StatusLine
@@ -22,9 +24,6 @@ from osprotocol._terminal.text import clean, duration, for_terminal, is_terminal
 from osprotocol._text.status import describe_wait, limit_waits, state_text
 from osprotocol.protocol.events import LogLine, StepRecord
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words
-
-if TYPE_CHECKING:
-    from rich.progress import Progress
 
 _MAX_STEPS_SHOWN = 2
 _MAX_MESSAGE_CHARACTERS = 60
@@ -172,16 +171,11 @@ def can_show_bar() -> bool:
     """Return whether standard error is a terminal that can redraw a line."""
     if not is_terminal(sys.stderr):
         return False
-    from rich.console import Console
-
     console = Console(stderr=True)
     return console.is_terminal and not console.is_dumb_terminal and not console.legacy_windows
 
 
 def _new_progress() -> Progress:
-    from rich.console import Console
-    from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
-
     return Progress(
         SpinnerColumn(),
         TextColumn("{task.description}", markup=False),

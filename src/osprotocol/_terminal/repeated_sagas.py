@@ -9,6 +9,8 @@ from typing import Any
 from osprotocol._client.engine_access import engine_of
 from osprotocol._text.retries import repetition_clause
 from osprotocol.execution import Execution
+lazy from osprotocol._engine.engine import EmbeddedEngine
+lazy from osprotocol._engine.runs.previews import read_repeated_sagas
 
 
 async def saga_clause(source: Execution[Any], retry_id: str | None = None) -> str:
@@ -20,10 +22,6 @@ async def saga_clause(source: Execution[Any], retry_id: str | None = None) -> st
         source: the failed or cancelled run.
         retry_id: the id of the retry, or None if the run has not been retried yet.
     """
-    # These are slow to import, so load them only when a clause is needed.
-    from osprotocol._engine.engine import EmbeddedEngine
-    from osprotocol._engine.runs.previews import read_repeated_sagas
-
     engine = engine_of(source)
     if not isinstance(engine, EmbeddedEngine):
         return ""

@@ -21,7 +21,7 @@ import json
 import re
 import zlib
 from functools import lru_cache
-from typing import Any, AnyStr, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from pydantic_core import from_json, to_json
 
@@ -118,7 +118,7 @@ def metadata_of(text: str | bytes | None) -> str:
     return whitespace if whitespace.startswith(_PREFIX) else ""
 
 
-def without_metadata(data: AnyStr) -> AnyStr:
+def without_metadata[S: (str, bytes)](data: S) -> S:
     """Return a stored value's JSON without its type metadata."""
     return data.rstrip()
 

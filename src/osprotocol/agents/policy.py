@@ -64,9 +64,7 @@ class Deny(Rule):
 Policy: TypeAlias = Mapping[str, Rule] | Callable[[str, Mapping[str, Any]], Rule]
 """Rules by tool name or by a pattern with ``*``; or a function of a tool's name and arguments."""
 _RuleByKey: TypeAlias = dict[str, Allow | Ask | Deny]
-_MISSING = Rule()
-"""A sentinel for a key that a policy lacks. None cannot serve, because a None in a policy must be reported as an
-error."""
+_MISSING = sentinel("_MISSING")
 _UNREADABLE = (
     "the policy's key {!r} cannot be read, so a tool that it names needs an approval for every call; "
     "use only names and *, or a policy function"

@@ -51,13 +51,6 @@ def load(name: str | None = None) -> Typer:
     return registry.app
 
 
-def __getattr__(name: str) -> Typer:
-    """Provide the module attribute ``app``, the application with all commands, which are imported on first access."""
-    if name != "app":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return load()
-
-
 def command_name_in(arguments: list[str]) -> str | None:
     """Return the name of the command, which is the first argument after the shared options; None if there is none.
 

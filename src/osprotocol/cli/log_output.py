@@ -19,6 +19,8 @@ from osprotocol._runtime.application_logging import propagation_chain
 from osprotocol._terminal import text as terminal_text
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli.output import clean, say
+lazy from osprotocol._engine.worker.log_capture import run_of
+lazy from osprotocol.cli.json_log import log_as_json
 
 
 class LogFormatChoice(StrEnum):
@@ -35,8 +37,6 @@ def _use_format(context: typer.Context, log_format: LogFormatChoice) -> LogForma
     """
     # Without a parent, the options are only being parsed.
     if log_format == LogFormatChoice.JSON and context.parent is not None:
-        from osprotocol.cli.json_log import log_as_json
-
         undo = log_as_json()
         # When `osp` is called from another program, such as a test, restore that program's logging afterward.
         if not process_exit.is_ours:
@@ -130,8 +130,6 @@ class BackgroundLogHandler(_StderrHandler):
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write the record unless it is about the followed run, or buffer it if that run is not known yet."""
-        from osprotocol._engine.worker.log_capture import run_of
-
         record_run_id = run_of(record)
         if self._run_id is None:
             self._buffer.append((record_run_id, record))

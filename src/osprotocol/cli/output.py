@@ -11,7 +11,11 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, TextIO
+from typing import Any, TextIO
+
+lazy from rich.console import Console
+lazy from rich.table import Table
+lazy from rich.text import Text
 
 from osprotocol._foundation.invisible import replace_invisible
 from osprotocol._foundation.platform import system
@@ -25,9 +29,7 @@ from osprotocol._terminal.text import say as say
 from osprotocol._terminal.text import short as short
 from osprotocol._terminal.text import so_far as so_far
 from osprotocol.protocol._wire import Wire
-
-if TYPE_CHECKING:
-    from osprotocol.protocol.large import LargeValue
+lazy from osprotocol.protocol.large import LargeValue
 
 
 def to_json(value: Any) -> str:
@@ -99,10 +101,6 @@ def write_table(titles: Sequence[str], rows: Sequence[Sequence[object]], empty_m
     if not cells:
         say(empty_message)
         return
-    from rich.console import Console
-    from rich.table import Table
-    from rich.text import Text
-
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column_index, title in enumerate(titles):
         table.add_column(title, no_wrap=column_index == 0, overflow="fold")

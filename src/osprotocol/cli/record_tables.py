@@ -12,6 +12,9 @@ import re
 import unicodedata
 from typing import Any, TextIO
 
+lazy from rich.cells import cell_len
+lazy from rich.console import Console
+
 from osprotocol._foundation.invisible import has_invisible
 from osprotocol.cli.output import is_terminal, to_json
 
@@ -36,8 +39,6 @@ def width_of(stream: TextIO | None) -> int:
     """Return how many columns a table on a stream may take."""
     if not is_terminal(stream):
         return _PIPE_WIDTH
-    from rich.console import Console
-
     return Console(file=stream).width
 
 
@@ -75,8 +76,6 @@ def _table_lines(records: list[dict[str, Any]], width: int) -> list[str] | None:
 
     Return None if the table would be too wide or misleading, so that the caller lists the records instead.
     """
-    from rich.cells import cell_len
-
     if not all(records):
         return None  # an empty record would be a blank line
     names = list(dict.fromkeys(name for record in records for name in record))

@@ -20,6 +20,9 @@ from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError
 from osprotocol.cli.overview import Overview
 from osprotocol.cli.session import Session
 from osprotocol.connect import shown_url
+lazy from osprotocol import __version__
+lazy from osprotocol._foundation.root_handler import watch_logging
+lazy from osprotocol.cli.output import write
 
 _SELECTOR_OPTIONS = (
     "--workflow",
@@ -112,9 +115,6 @@ app = typer.Typer(
 
 def _print_version(wanted: bool) -> None:
     if wanted:
-        from osprotocol import __version__
-        from osprotocol.cli.output import write
-
         write(f"osprotocol {__version__}")
         raise typer.Exit
 
@@ -130,8 +130,6 @@ def settings(
     ] = False,
 ) -> None:
     """Start, watch and control durable workflow runs."""
-    from osprotocol._foundation.root_handler import watch_logging
-
     # Typer calls this function before any command, with the options that precede the command's name. The command's own
     # context inherits `obj`.
     context.obj = Session(url=_single_address(db), json=json, env_files=tuple(env_file or ()))

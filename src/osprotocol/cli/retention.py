@@ -14,6 +14,7 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.session import embedded_engine_of
 from osprotocol.cli.values import is_bare_number, parse_duration
 from osprotocol.client import Client
+lazy from osprotocol._services.pruner import Pruner
 
 Keep = Annotated[
     str | None,
@@ -45,8 +46,6 @@ def pruning(client: Client, keep: timedelta | None) -> AbstractAsyncContextManag
     """Return a context manager that periodically deletes runs that ended more than `keep` ago; a no-op for None."""
     if keep is None:
         return nullcontext()
-    from osprotocol._services.pruner import Pruner
-
     engine = embedded_engine_of(client)
     # `spares_kept` skips the runs that have their own `keep=` option.
     return Pruner(engine.database, partial(engine.prune, spares_kept=True), keep)

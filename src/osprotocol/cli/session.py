@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.env_file import unread_url_advice
@@ -21,10 +21,9 @@ from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked, shown_url
-
-if TYPE_CHECKING:
-    from osprotocol._engine.engine import EmbeddedEngine
-    from osprotocol._services.services import Services
+lazy from osprotocol._engine.engine import EmbeddedEngine
+lazy from osprotocol._services.services import Services
+lazy from osprotocol._sqlite.database import find_database
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,8 +86,6 @@ class Session:
 
     def database(self) -> Path | None:
         """Return the path of the SQLite file, whether or not it exists; None if the address is not a file."""
-        from osprotocol._sqlite.database import find_database
-
         address = self.address
         if address is None:
             return find_database(Path.cwd())
@@ -174,8 +171,6 @@ def _is_ordinary_file(path: str) -> bool:
 
 def embedded_engine_of(client: Client) -> EmbeddedEngine:
     """Return the engine of a client that is connected to a database, not to a server."""
-    from osprotocol._engine.engine import EmbeddedEngine
-
     engine = engine_of(client)
     assert isinstance(engine, EmbeddedEngine), "the command must reject the address of a server first"
     return engine
@@ -183,6 +178,4 @@ def embedded_engine_of(client: Client) -> EmbeddedEngine:
 
 def services_of(client: Client) -> Services:
     """Return the services of the database that a client is connected to."""
-    from osprotocol._services.services import Services
-
     return Services(embedded_engine_of(client).database)

@@ -9,7 +9,7 @@ read here to find the id of each child run. A step's *key* is its position, such
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import START_STEP
@@ -20,9 +20,8 @@ from osprotocol.engine import Engine, EventHead, Filter
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import StepRecord
 from osprotocol.protocol.snapshot import RunSnapshot
-
-if TYPE_CHECKING:
-    from osprotocol._engine.engine import EmbeddedEngine
+lazy from osprotocol._engine.engine import EmbeddedEngine
+lazy from osprotocol._engine.views.outlines import newest_child_ids, outlines_of
 
 # The HTTP API has no bulk query, only pages and single runs. These limit how much is read through it.
 _MAX_REMOTE_EVENTS = 5_000
@@ -45,16 +44,12 @@ class StartedRuns(NamedTuple):
 
 async def read_started_runs(engine: Engine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
     """Return the current state of the runs that the given steps of `run` have started."""
-    from osprotocol._engine.engine import EmbeddedEngine  # Slow to import, and most commands do not need it.
-
     if isinstance(engine, EmbeddedEngine):
         return await _from_database(engine, run, steps)
     return await _from_server(engine, run, steps)
 
 
 async def _from_database(engine: EmbeddedEngine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
-    from osprotocol._engine.views.outlines import newest_child_ids, outlines_of
-
     # Read all events of the current chapter. `limits.NUMBER` serves as "no limit".
     heads = await engine.read_heads(run.id, run.chapter_event - 1, limits.NUMBER) if _has_children(steps) else []
     id_by_key = _run_ids(steps, heads)

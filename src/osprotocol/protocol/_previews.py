@@ -18,13 +18,16 @@ from osprotocol.protocol.snapshot import ErrorInfo
 VALUE_FIELDS = ("input", "result", "value")
 """The keys under which an event's data, or the result of a request's step record, has a user's value."""
 
+type Holder = Event | StepRecord | Request
+"""A model that can hold a large value."""
 
-def bytes_to_inline[Holder: (Event, StepRecord, Request)](holder: Holder) -> int:
+
+def bytes_to_inline(holder: Holder) -> int:
     """Return the size of the large value to load into the model; 0 if there is none, or if it is over 1 MiB."""
     return holder.large.size if holder.large is not None and holder.large.size <= MAX_INLINE_BYTES else 0
 
 
-def with_value[Holder: (Event, StepRecord, Request)](holder: Holder, value: Any) -> Holder:
+def with_value[H: Holder](holder: H, value: Any) -> H:
     """Return a copy of the model with the whole value in place of its preview."""
     if isinstance(holder, Event):
         # The data of a ``patch.taken`` event is the value itself. Other events have the value in a field.
@@ -41,7 +44,7 @@ def _with_value_field(record: dict[str, Any], value: Any) -> dict[str, Any]:
     return record | {name: value for name in VALUE_FIELDS if name in record and record[name] != MASK}
 
 
-def with_damage[Holder: (Event, StepRecord, Request)](holder: Holder, damage: CorruptDatabaseError) -> Holder:
+def with_damage[H: Holder](holder: H, damage: CorruptDatabaseError) -> H:
     """Return a copy of the model that reports its value as unreadable, so that the preview is not mistaken for it."""
     if isinstance(holder, Event):
         return holder.model_copy(update={"data": {"damaged": str(damage)}})

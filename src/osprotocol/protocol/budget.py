@@ -6,14 +6,12 @@ which an error reports the value.
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from decimal import Decimal
 
 from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import Options
-
-if TYPE_CHECKING:
-    from decimal import Decimal
 
 PARTS: Final = 1_000_000_000
 """The units in one US dollar. Money is counted in whole units, which add up exactly. One token of the cheapest models
@@ -81,8 +79,6 @@ def parts_of(usd: Any, option: str) -> int:
     Raises:
         InvalidOptionError: it is not a number, negative, or over SPENT_USD.
     """
-    from decimal import Decimal  # Imported here, because it is slow to import.
-
     # Only NaN differs from itself.
     is_number = isinstance(usd, int | float | Decimal) and not isinstance(usd, bool) and usd == usd
     if not is_number or usd < 0:

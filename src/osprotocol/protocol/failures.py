@@ -12,6 +12,7 @@ from osprotocol._values.json import digest
 from osprotocol._values.redaction import redact_text
 from osprotocol.errors._wording import without_run_suffix
 from osprotocol.protocol._wire import Instant, Wire
+lazy from osprotocol.protocol._varying import split_varying
 
 COLUMNS = 48
 """The default number of time buckets in a histogram. For one day, each is half an hour."""
@@ -54,8 +55,6 @@ def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
 
     The reason's id is a digest of the workflow, the type and the stable parts of the message.
     """
-    from osprotocol.protocol._varying import split_varying  # Its patterns take long to compile.
-
     text = redact_text(without_run_suffix(message, run_id), fully=True)[:_MAX_EXAMINED_CHARACTERS]
     parts = split_varying(" ".join(text.split()), type)
     # Truncate by the length of the stable parts, and count each varying part as one character. The cut, and so the id,

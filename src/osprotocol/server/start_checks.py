@@ -8,7 +8,6 @@ import re
 from collections.abc import Sequence
 from importlib.metadata import version
 from pathlib import Path
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from osprotocol._foundation.clock import from_datetime
@@ -19,9 +18,7 @@ from osprotocol.server.app import _FIRST_SEGMENTS
 from osprotocol.server.channels.channels import Channels
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.sso.single_sign_on import check_sso_settings
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
 
 MIN_STARLETTE_VERSION = (1, 0, 1)
 _PREFIX = re.compile(r"(/(?!\.\.?(/|\Z))[A-Za-z0-9_.~-]+)*")

@@ -5,18 +5,12 @@ the blocking test client, which is also the pytest fixture ``osp``. `verify` (`v
 survives replays and crashes.
 """
 
-from typing import TYPE_CHECKING
-
-from osprotocol.testing.blocking import BlockingClock, BlockingVirtualClient
+from osprotocol.testing.blocking import BlockingClock, BlockingVirtualClient, blocking
 from osprotocol.testing.client import VirtualClient, connect
 from osprotocol.testing.clock import VirtualClock
 from osprotocol.testing.people import Given, People, Person
 from osprotocol.testing.script import Message
 from osprotocol.testing.verifier import Verifier, verify
-
-# At run time `blocking` is the module, which `blocking.py` makes callable. Type checkers need the function.
-if TYPE_CHECKING:
-    from osprotocol.testing.blocking import connect_blocking as blocking
 
 __all__ = [
     "BlockingClock",

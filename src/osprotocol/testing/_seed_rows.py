@@ -15,11 +15,14 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+lazy import apsw
+
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._sqlite.database import migrate, open_connection, open_reader, tables_of, translate_errors
 from osprotocol._store.queries import DEATHS
 from osprotocol._values.json import decode
+lazy from osprotocol._postgres.queries import Queries
 
 Row = dict[str, Any]
 Rows = dict[str, list[Row]]
@@ -185,8 +188,6 @@ def _sql_in(column: str, values: Iterable[int | str]) -> str:
 @cache
 def _columns_by_table() -> dict[str, list[str]]:
     """Return the column names of each table in the current SQLite schema."""
-    import apsw
-
     with closing(apsw.Connection(":memory:")) as empty:
         migrate(empty, Path())
         return dict(tables_of(empty))
@@ -216,7 +217,6 @@ def _snapshot_of_file(path: Path) -> Iterator[Select]:
 def _snapshot_of_schema(address: Any) -> Iterator[Select]:
     """Yield a `Select` that reads one snapshot of a PostgreSQL schema."""
     from osprotocol._postgres.connections import connection
-    from osprotocol._postgres.queries import Queries
 
     with (
         connection.translating_errors(address.display_url),

@@ -28,6 +28,8 @@ from osprotocol.testing._existing_clients import call_on_loop, can_adopt
 from osprotocol.testing.client import _EngineActivity
 from osprotocol.testing.clock import START
 from osprotocol.testing.people import People
+lazy from osprotocol.testing._seed_rows import CreationTimes, read_rows, write_rows
+lazy from osprotocol.testing._seed_times import shift_times_to
 
 _STEP_S = 2.0
 """How long the end of a set-up waits for running steps. A slower step is executed again in each test."""
@@ -167,9 +169,6 @@ def _take_copy(seed: Seed) -> None:
     """Read a seed's rows from the default database into `seed.rows`, and shift them to the virtual start time."""
     # The two modules below load SQLite, so check first that it is usable.
     check_sqlite()
-    from osprotocol.testing._seed_rows import CreationTimes, read_rows
-    from osprotocol.testing._seed_times import shift_times_to
-
     seed.database = seed.creations[-1].database
     created = CreationTimes()
     times_by_kind = {
@@ -211,8 +210,6 @@ async def _let_runs_rest(engine: Any) -> None:
 
 async def insert_seeds(engine: Any, copies: list[Any]) -> None:
     """Write the rows of some seeds into an engine's new database, as if they had been there before it opened."""
-    from osprotocol.testing._seed_rows import write_rows
-
     store = engine.store
     await engine.writer.drain()
     with store.lock:

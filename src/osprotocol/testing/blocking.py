@@ -14,7 +14,6 @@ With Django, a `Lender` lends the test's database connections to steps, and `Tur
 
 import asyncio
 import os
-import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
@@ -22,7 +21,6 @@ from contextvars import Context
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._blocking.background import background, close_clients
@@ -226,7 +224,7 @@ class BlockingVirtualClient(BlockingClient):
 
 
 @contextmanager
-def connect_blocking() -> Iterator[BlockingVirtualClient]:
+def blocking() -> Iterator[BlockingVirtualClient]:
     """Connect a blocking test client for a ``with`` block. All blocking calls of the process go to it meanwhile."""
     with _Fixture() as fixture, fixture.in_use() as client:
         yield client
@@ -356,13 +354,3 @@ def _default_database_at(path: Path) -> Iterator[None]:
         os.environ.pop("OSP_URL", None)
         if previous_url is not None:
             os.environ["OSP_URL"] = previous_url
-
-
-class _CallableModule(ModuleType):
-    """Makes this module callable, because ``testing.blocking`` is both a public function and a released module."""
-
-    # `__wrapped__` lets `inspect.signature` find the signature of the function.
-    __call__ = __wrapped__ = staticmethod(connect_blocking)
-
-
-sys.modules[__name__].__class__ = _CallableModule

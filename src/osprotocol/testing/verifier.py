@@ -14,6 +14,7 @@ from osprotocol.testing._settings import VerifierSettings
 from osprotocol.testing.people import People
 from osprotocol.testing.script import Message
 from osprotocol.workflow import Workflow
+lazy from osprotocol.testing.verification import Verification
 
 
 class Verifier:
@@ -60,8 +61,6 @@ class Verifier:
         """
         # pytest omits frames with this variable from its tracebacks.
         __tracebackhide__ = True
-        from osprotocol.testing.verification import Verification  # Imported here because it loads the engine.
-
         if not isinstance(workflow, Workflow):
             raise InvalidOptionError("verify", f"needs a function with @workflow, not {workflow!r:.60}")
         # This validates the arguments and starts nothing. Each execution starts a copy of this run.

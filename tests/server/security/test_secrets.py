@@ -521,7 +521,9 @@ def test_no_command_takes_a_secret_as_an_argument() -> None:
     """Every user of a machine sees the arguments of its processes, so passwords and tokens come by other ways."""
     import typer
 
-    from osprotocol.cli.app import app
+    from osprotocol.cli.app import load
+
+    app = load()
 
     def options(command: Any) -> set[str]:
         inner = getattr(command, "commands", {})

@@ -123,7 +123,7 @@ def read_update(reader: Reader, state: RunState) -> StoredUpdate:
     return update
 
 
-def with_whole_value(reader: Reader, holder: Holder) -> Holder:
+def with_whole_value[H: Holder](reader: Reader, holder: H) -> H:
     """Return a copy of an event, step or request (the `holder`) with its full large value instead of the preview.
 
     If the value is damaged, the copy reports the damage instead.
@@ -131,7 +131,9 @@ def with_whole_value(reader: Reader, holder: Holder) -> Holder:
     assert holder.large is not None, "only for holders of a large value"
     try:
         data = reader.large_value(holder.large.digest)
-        return with_value(holder, decode(data))._with_type_metadata_of(data)  # keeps the value's type metadata
+        whole = with_value(holder, decode(data))
+        whole._with_type_metadata_of(data)
+        return whole
     except CorruptDatabaseError as damage:
         return with_damage(holder, damage)
 

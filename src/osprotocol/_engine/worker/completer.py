@@ -61,6 +61,7 @@ from osprotocol.errors import (
     WorkflowDefinitionError,
 )
 from osprotocol.protocol.retry import RetryLater
+lazy from osprotocol._runtime.operations.sagas.supervisor import supervisor_of
 
 
 class Completer:
@@ -448,8 +449,6 @@ def _halt_for_rollback(attempt: Attempt) -> bool:
     is_in_saga = attempt.sagas is not None and attempt.sagas.has_open_block
     if not (may_reach_saga or is_in_saga):
         return False
-    from osprotocol._runtime.operations.sagas.supervisor import supervisor_of  # Imported late; see `Worker.start_code`.
-
     if not (attempt.barrier.is_halted or attempt.claim.state.timed_out):
         attempt.write_buffer.send(c.RecordTimeout(attempt.claim.epoch))
     supervisor_of(attempt).halt("timeout")

@@ -66,6 +66,10 @@ from osprotocol.errors import StoreError, UnknownWorkflowError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow, find_workflow
 
+# Clients that execute no runs do not need these. `Backend.start_monitoring` imports them when a worker starts.
+lazy from osprotocol._engine.worker.mismatches import find_earlier_patches, resolve_mismatch
+lazy from osprotocol._runtime.operations.context import execute_workflow
+
 _RETRY_S = 0.2
 """The delay before a write is tried again after a failure of the store."""
 
@@ -261,8 +265,6 @@ class Worker:
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         """Read the journal of an attempt, start or continue its code, and pass on the events that it missed."""
-        from osprotocol._engine.worker.mismatches import find_earlier_patches  # Imported late; see `start_code`.
-
         is_warm = attempt.scheduler.root is not None  # Only code that has started has a root branch.
         missed = await catch_up(attempt, claimed, self.quarantine, find_earlier_patches)
         attempt.scheduler.set_loading(False)
@@ -278,10 +280,6 @@ class Worker:
 
     def start_code(self, attempt: Attempt) -> None:
         """Call the workflow's function for an attempt whose journal has been read."""
-        # Imported late, because clients that execute no runs do not need it. `Backend.start_monitoring` imports it in
-        # advance when a worker starts.
-        from osprotocol._runtime.operations.context import execute_workflow
-
         self.variables.copy().run(attempt.start, execute_workflow(attempt))
 
     # ---------------------------------------------------------- attempt lifecycle
@@ -424,7 +422,6 @@ class Worker:
 
     def start_replay_check(self, attempt: Attempt, difference: Difference) -> None:
         """Start a replay check for a run whose code differs from its journal, which releases or stops the run."""
-        from osprotocol._engine.worker.mismatches import resolve_mismatch  # Imported late; see `start_code`.
 
         async def check_replay() -> None:
             try:

@@ -20,6 +20,8 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import NoReturn
+lazy import asyncio
+lazy import subprocess
 
 from osprotocol._foundation.systems.interface import Access, Supervised
 
@@ -148,8 +150,6 @@ def _bsd_mounts(device: int) -> list[tuple[str, str]]:
 
     `device` serves only as the cache key, so that the program runs again only for a device not seen before.
     """
-    import subprocess
-
     try:
         output = subprocess.run(["/sbin/mount"], capture_output=True, check=True, timeout=_MOUNT_TIMEOUT_S).stdout
     except (OSError, subprocess.SubprocessError) as error:  # any unreachable share can hold it up
@@ -212,8 +212,6 @@ def raise_descriptor_limit(wanted: int) -> None:
 
 
 def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> Supervised:
-    import subprocess
-
     process = subprocess.Popen(command, env=environment)
     return Supervised(process, process.terminate)
 
@@ -238,8 +236,6 @@ def quote(argument: str) -> str:
 
 
 async def read_input(descriptor: int) -> bytes:
-    import asyncio
-
     loop, is_ready = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(descriptor, is_ready.set)
     try:

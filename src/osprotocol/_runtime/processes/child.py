@@ -21,7 +21,7 @@ from concurrent.futures import Future
 from contextlib import nullcontext
 from functools import lru_cache
 from types import FunctionType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from osprotocol._client import current
 from osprotocol._client.engine_access import engine_of
@@ -42,10 +42,8 @@ from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.errors import NoClientError, WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition, define_step, running
-
-if TYPE_CHECKING:
-    from osprotocol.client import Client
-    from osprotocol.engine import Engine
+lazy from osprotocol.client import Client
+lazy from osprotocol.engine import Engine
 
 
 class _ProgramStarted(BaseException):

@@ -27,6 +27,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import NamedTuple
 from weakref import WeakSet
+lazy from multiprocessing.spawn import get_executable
 
 from osprotocol._foundation.clock import blocking_sleep
 from osprotocol._foundation.platform import at_fork
@@ -86,8 +87,6 @@ class StepProcess:
     """
 
     def __init__(self, on_event: Callable[[ProcessEvent], object], on_sigterm: Callable[[], None]) -> None:
-        from multiprocessing.spawn import get_executable  # `set_executable` helps where Python is embedded
-
         self._on_event, self._on_sigterm = on_event, on_sigterm
         self._stack_at_sigterm = self._stack_at_crash = b""
         self._is_terminated = False

@@ -13,6 +13,7 @@ import os
 import signal
 import threading
 from typing import Final
+lazy import ctypes
 
 from osprotocol._foundation.platform import at_fork
 
@@ -61,8 +62,6 @@ def raise_signal(number: int, /) -> None:
 def _restore_default_for(number: int) -> None:
     """Restore the default action if the signal is SIGTERM, unless the step has installed its own handler."""
     if number == signal.SIGTERM and _has_reporting_handler():
-        import ctypes  # `signal.signal` works only in the main thread, and a step's watchdog runs in another.
-
         # This is the C equivalent of ``signal.signal(SIGTERM, SIG_DFL)``.
         ctypes.pythonapi.PyOS_setsig(int(signal.SIGTERM), ctypes.c_void_p(signal.SIG_DFL))
 

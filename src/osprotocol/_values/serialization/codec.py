@@ -22,7 +22,7 @@ from copy import deepcopy
 from datetime import date, time
 from functools import partial
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, cast, get_origin
+from typing import Any, Final, NamedTuple, TypeAlias, cast, get_origin
 
 from pydantic import ValidationError
 from pydantic_core import SchemaValidator, from_json, to_json
@@ -56,9 +56,7 @@ from osprotocol._values.serialization.substitution import (
 from osprotocol._values.serialization.write_errors import CODEC_ADVICE, WRITE_ERRORS, explain_write_error
 from osprotocol._values.type_metadata import PROVENANCE, Notes, has_metadata, metadata_for, notes_in
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
-
-if TYPE_CHECKING:
-    from osprotocol.codec import StepCodec
+lazy from osprotocol.codec import StepCodec
 
 LossReporter: TypeAlias = Callable[[str, list[Loss]], None]
 """A callback that receives a value's name and its losses. It may raise to reject the value."""

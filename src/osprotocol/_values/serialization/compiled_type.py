@@ -24,7 +24,7 @@ from contextlib import suppress
 from datetime import date, datetime
 from functools import cache, cached_property, lru_cache, partial
 from types import SimpleNamespace
-from typing import Any, Final, Literal, NamedTuple, NotRequired, TypeAlias, cast, get_type_hints
+from typing import Any, Final, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict, cast, get_type_hints
 
 from pydantic_core import (
     CoreConfig,
@@ -35,7 +35,6 @@ from pydantic_core import (
     from_json,
     to_json,
 )
-from typing_extensions import TypedDict
 
 from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.frames import arrays, scalars

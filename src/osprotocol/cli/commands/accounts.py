@@ -29,6 +29,7 @@ from osprotocol.cli.values import parse_duration, parse_end_time
 from osprotocol.engine import operating_system_user
 from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import AuditEntry, TokenInfo, UserInfo
+lazy from osprotocol._store.callback_urls import ADDRESS_SETTING
 
 _MAX_PASSWORD_LINE_CHARACTERS = 1_024
 _SIGN_IN_LINK_LIFETIME = timedelta(days=1)
@@ -143,8 +144,6 @@ async def user_link(
     """
     if address is not None and not re.fullmatch(r"https?://[^\s/?#]+(/[^\s/?#]+)*/?", address):
         raise CommandError(f"--address {address!r} is not valid; use an address such as https://runs.example.org")
-    from osprotocol._store.callback_urls import ADDRESS_SETTING
-
     expires_at = to_datetime(SystemClock().now()) + _SIGN_IN_LINK_LIFETIME
     async with session.services() as services:
         user = await services.users.find(name)

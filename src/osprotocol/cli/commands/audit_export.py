@@ -7,7 +7,7 @@ also works with the URL of a server. `_text/audit_files.py` has the two formats.
 import sys
 from collections.abc import AsyncIterator
 from datetime import datetime
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import Annotated, Literal
 
 import typer
 
@@ -18,10 +18,13 @@ from osprotocol.cli.output import say, writing_output
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import is_duration, parse_past_time
-
-if TYPE_CHECKING:
-    from osprotocol.client import Client
-    from osprotocol.protocol.audit import Decision
+lazy from osprotocol._engine.engine import EmbeddedEngine
+lazy from osprotocol._http.engine import HttpEngine
+lazy from osprotocol._http.updates import load
+lazy from osprotocol._services.audit_export import read_decisions
+lazy from osprotocol._text.audit_files import DELIMITERS, as_csv, as_ndjson, parse_period_bound
+lazy from osprotocol.client import Client
+lazy from osprotocol.protocol.audit import Decision
 
 
 @command("export", audit)
@@ -55,8 +58,6 @@ async def audit_export(
     Dates and times without a zone are in the time zone of this machine. Secrets are redacted. Of a deleted run, only
     the votes are left.
     """
-    from osprotocol._text.audit_files import DELIMITERS, as_csv, as_ndjson
-
     if delimiter is not None and (format != "csv" or delimiter not in DELIMITERS):
         raise CommandError("--delimiter must be ',' or ';', and needs --format csv")
     if session.json and format == "csv":
@@ -96,8 +97,6 @@ def _parse_bound(text: str | None, option: str) -> datetime | None:
     A duration such as ``30d`` means that long ago. A date or time without a zone is in the local time zone, and a date
     for ``--until`` includes that whole day.
     """
-    from osprotocol._text.audit_files import parse_period_bound
-
     if text is None:
         return None
     if is_duration(text):
@@ -110,12 +109,6 @@ async def _read_decisions(client: Client, since: datetime | None, until: datetim
 
     A database is read while the caller iterates. A server returns all decisions in one response.
     """
-    from osprotocol._engine.engine import EmbeddedEngine
-    from osprotocol._http.engine import HttpEngine
-    from osprotocol._http.updates import load
-    from osprotocol._services.audit_export import read_decisions
-    from osprotocol.protocol.audit import Decision
-
     engine = engine_of(client)
     if isinstance(engine, EmbeddedEngine):
         return read_decisions(engine.database, since, until)

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
@@ -24,9 +24,8 @@ from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflows
 from osprotocol.connect import require_postgres
 from osprotocol.errors import NotSupportedError
-
-if TYPE_CHECKING:
-    from osprotocol._sqlite.replay_check import ReplayResult
+lazy from osprotocol._runtime.calls.compare import advice_for
+lazy from osprotocol._sqlite.replay_check import ReplayResult, check_replays
 
 _MAX_LISTED_RUNS = 3
 _MAX_LISTED_PROBLEMS = 20
@@ -47,8 +46,6 @@ async def check(
     The runs are replayed on a copy of the database until something new would happen. No step is executed and nothing
     is changed. --db can also be a backup. The exit code is 1 if a run would stop.
     """
-    from osprotocol._sqlite.replay_check import check_replays
-
     if session.is_remote:
         raise NotSupportedError("check", "http", "use --db on the server's machine, or with a backup")
     targets = targets_or_project(targets)
@@ -93,8 +90,6 @@ def _write_report(session: Session, workflow_name: str, results: list[ReplayResu
 
     JSON lists every run that would stop. The text groups them by problem, with the most frequent problem first.
     """
-    from osprotocol._runtime.calls.compare import advice_for
-
     stopped = [result for result in results if result.problem is not None]
     # These runs would continue, but would withdraw an open request and open a different one.
     new_question_count = sum(result.replaces_request for result in results if result.problem is None)

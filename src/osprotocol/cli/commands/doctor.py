@@ -14,7 +14,7 @@ To add a check of the second stage, yield it from `_client_checks`, with the tab
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
-from typing import TYPE_CHECKING, NamedTuple, get_args
+from typing import NamedTuple, get_args
 
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.incidents.health_snapshot import HealthSnapshot, take_health_snapshot
@@ -32,9 +32,8 @@ from osprotocol.errors import NotSupportedError, OSProtocolError
 from osprotocol.protocol.request import RequestKind
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
+lazy from osprotocol._sqlite.doctor import examine
 
 _MAX_LISTED = 5
 _CHECK_NAME_BY_INCIDENT_KIND = {
@@ -219,8 +218,6 @@ def _check_database(session: Session) -> Iterator[Finding]:
     path = session.database()
     if path is None:
         raise NotSupportedError("doctor", "http", "use --db on the server's machine")
-    from osprotocol._sqlite.doctor import examine
-
     return examine(path)
 
 

@@ -21,6 +21,8 @@ from osprotocol.cli.registry import OfWorkflow, WithLabel, command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import is_bare_number, parse_past_time
 from osprotocol.connect import require_postgres
+lazy from osprotocol.cli.commands.doctor import check_everything
+lazy from osprotocol.cli.interactive.terminal import Terminal
 
 
 @command("backup")
@@ -96,8 +98,6 @@ async def _confirm_seconds(session: Session, number: str) -> None:
     age = "1 second" if number == "1" else f"{number} seconds"
     say(f"--older-than {number} has no unit, so it means {age}; for days, write {number}d")
     if session.interactive:
-        from osprotocol.cli.interactive.terminal import Terminal
-
         # `fresh` discards what was typed before the question appeared. The answer is None if the input has ended.
         answer = await Terminal().ask(f"Delete the runs that ended over {age} ago? [y/N] ", fresh=True)
         if (answer or "").strip().lower() not in ("y", "yes"):
@@ -136,8 +136,6 @@ async def doctor(session: Session) -> ExitCode:
 
     The exit code is 1 if there is a problem.
     """
-    from osprotocol.cli.commands.doctor import check_everything
-
     findings = await check_everything(session)
     for finding in findings:
         session.write(asdict(finding), f"{finding.level:<5}{finding.check:<13}{finding.message}")

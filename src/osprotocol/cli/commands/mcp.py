@@ -10,7 +10,7 @@ import os
 import threading
 from collections.abc import AsyncIterator
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.tasks import cancel_all
@@ -24,9 +24,7 @@ from osprotocol.cli.queues import Queues, worker_scope
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_selection
-
-if TYPE_CHECKING:
-    from osprotocol.client import Client
+lazy from osprotocol.client import Client
 
 _CHUNK_BYTES = 65_536
 

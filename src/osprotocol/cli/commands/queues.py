@@ -14,6 +14,8 @@ from osprotocol.cli.output import clean, instant, say, short, so_far
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.protocol._queues import LimitedSteps, QueueHealth
+lazy from osprotocol._services.incidents.health_snapshot import HealthSnapshot
+lazy from osprotocol._services.incidents.rules import find_incidents
 
 _COLUMNS = "WORKFLOW QUEUE READY OLDEST LIMITED EXECUTING RETRYING STOPPED PAUSED WORKERS ENDED/H MEDIAN"
 _MAX_DETAIL_CHARACTERS = 600
@@ -22,9 +24,6 @@ _MAX_DETAIL_CHARACTERS = 600
 @command("queues")
 async def queues(session: Session) -> None:
     """Show what waits, executes, retries or is paused, by workflow and queue."""
-    from osprotocol._services.incidents.health_snapshot import HealthSnapshot
-    from osprotocol._services.incidents.rules import find_incidents
-
     async with session.connect() as client:
         queue_healths = await engine_of(client).queues()
     if any(health.limited_steps for health in queue_healths):

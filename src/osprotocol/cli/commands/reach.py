@@ -8,7 +8,7 @@ Without an owner, the command lists all owners. With an owner, it applies any ch
 owner's addresses or, with ``--test``, sends a test notification to each.
 """
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -22,9 +22,8 @@ from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.reach import Reach, ReachTest
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
+lazy from osprotocol._store.callback_urls import ADDRESS_SETTING
 
 _FLAG_BY_SUBSCRIPTION = {"results of runs": "--outcomes", "problems": "--problems"}
 """The option that turns on each subscription, by the name that `_subscriptions` returns."""
@@ -153,7 +152,6 @@ async def _send_test(session: Session, services: Services, owner_reach: Reach, p
     The channels come from the environment of this process, not from the server. The exit code is `FAILED` if a
     notification fails or the owner has no address.
     """
-    from osprotocol._store.callback_urls import ADDRESS_SETTING
     from osprotocol.server.channels.channels import Channels
 
     channels = Channels(channel_settings(), services, proxy=proxy_of(proxy_url))

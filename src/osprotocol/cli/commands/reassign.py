@@ -17,6 +17,9 @@ from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
 from osprotocol.protocol.http import ReassignBody, Reassignment
+lazy from osprotocol._http.bodies import body_of
+lazy from osprotocol._http.engine import HttpEngine
+lazy from osprotocol._http.updates import load, translate_response_errors
 
 
 @command("reassign")
@@ -62,10 +65,6 @@ async def _reassign(
     A `request_id` of None means all open requests that wait for `old`. `Engine` has no method for this, so the function
     calls either the database's service or the server's route.
     """
-    from osprotocol._http.bodies import body_of
-    from osprotocol._http.engine import HttpEngine
-    from osprotocol._http.updates import load, translate_response_errors
-
     engine = engine_of(client)
     if not isinstance(engine, HttpEngine):
         return await services_of(client).reassignment.reassign(old, new, request_id, reason, by=client.person)

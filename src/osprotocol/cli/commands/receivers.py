@@ -6,7 +6,7 @@ database, so they reject the URL of a server. Outgoing webhooks are in `webhooks
 """
 
 import sys
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 from urllib.parse import urlsplit
 
 import typer
@@ -18,10 +18,9 @@ from osprotocol.cli.session import Session
 from osprotocol.cli.sources import read_stdin_line
 from osprotocol.cli.target import load_workflow
 from osprotocol.engine import operating_system_user
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
-    from osprotocol._services.webhooks.receivers import Receiver
+lazy from osprotocol._services.services import Services
+lazy from osprotocol._services.webhooks.receivers import Receiver
+lazy from osprotocol._store.callback_urls import ADDRESS_SETTING
 
 receivers = group("receiver", "Manage receivers, which accept webhooks from other services.")
 
@@ -58,7 +57,6 @@ async def receiver_add(
     Each webhook becomes a message NAME to the runs that wait for its key. Pass the signing secret of the service as the
     first line of standard input.
     """
-    from osprotocol._services.webhooks.receivers import Receiver
     from osprotocol.server.signatures import SCHEMES, decode_secret
 
     # The help of --scheme lists these names by hand.
@@ -90,8 +88,6 @@ async def _webhooks_path(services: Services) -> str:
 
     The prefix comes from the public URL of the server that started last, and is empty if that URL has no path.
     """
-    from osprotocol._store.callback_urls import ADDRESS_SETTING
-
     return f"{urlsplit(await services.settings.get(ADDRESS_SETTING) or '').path}/webhooks"
 
 

@@ -47,6 +47,7 @@ from osprotocol.client import Client
 from osprotocol.errors import RequestClosedError, RequestNotFoundError, _consequences
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
+lazy from osprotocol._runtime.stored.events import ACCEPTED_CRASH, ACCEPTED_RENAME, SKIPPED_ANSWER
 
 _MAX_DETAIL_CHARACTERS = 120
 RequestId = Annotated[
@@ -270,12 +271,6 @@ def _mismatch_identity(request: Request) -> tuple[object, ...] | None:
     - They are about a crash, a renamed field or a skipped answer, and have the same two descriptions.
     - They have the same position and the same two descriptions.
     """
-    from osprotocol._runtime.stored.events import (  # Only --alike needs the runtime.
-        ACCEPTED_CRASH,
-        ACCEPTED_RENAME,
-        SKIPPED_ANSWER,
-    )
-
     details = request.payload if request.kind == "attention" and isinstance(request.payload, dict) else {}
     if details.get("reason") != "mismatch":
         return None

@@ -44,6 +44,7 @@ from osprotocol.cli.target import load_selection
 from osprotocol.cli.values import parse_duration
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.http import ROLES
+lazy from osprotocol._http.address import is_loopback
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
@@ -194,7 +195,6 @@ async def _serve(
     Meanwhile, ended runs are pruned according to `retention`, the value of ``--keep``. A sign-in link is created only
     if the server listens on a loopback address.
     """
-    from osprotocol._http.address import is_loopback
     from osprotocol.server.serve import address_of, serving
 
     # `serving` yields the settings with the port that was actually bound, which matters for --port 0.

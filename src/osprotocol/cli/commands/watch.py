@@ -7,7 +7,12 @@ changed.
 
 import asyncio
 from contextlib import suppress
-from typing import TYPE_CHECKING
+
+lazy from rich.console import Console
+lazy from rich.live import Live
+lazy from rich.progress_bar import ProgressBar
+lazy from rich.table import Table
+lazy from rich.text import Text
 
 from osprotocol._foundation import limits
 from osprotocol._terminal.display import count_text, progress_text
@@ -19,9 +24,6 @@ from osprotocol.cli.session import Session
 from osprotocol.client import Client
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-
-if TYPE_CHECKING:
-    from rich.table import Table
 
 _REFRESH_INTERVAL_S = 0.5
 _MAX_ENDED_RUNS = 10
@@ -88,9 +90,6 @@ class _TableView(_LineView):
 
     def __init__(self) -> None:
         super().__init__(as_json=False)
-        from rich.console import Console
-        from rich.live import Live
-
         self._console = Console()
         self._live = Live(console=self._console, auto_refresh=False, screen=False, transient=False)
         self._live.start()
@@ -111,10 +110,6 @@ def _table(runs: list[RunSnapshot], hidden_count: int) -> Table:
 
     If `hidden_count` is positive, a caption says that so many more runs did not fit.
     """
-    from rich.progress_bar import ProgressBar
-    from rich.table import Table
-    from rich.text import Text
-
     table = Table(box=None, pad_edge=False, header_style="bold")
     for title in ("RUN", "WORKFLOW", "STATUS", "", "PROGRESS", "MESSAGE", "CREATED"):
         table.add_column(title, no_wrap=True)

@@ -10,7 +10,7 @@ import gc
 import logging
 from collections.abc import Collection
 from contextlib import AbstractContextManager, aclosing, nullcontext
-from typing import TYPE_CHECKING, Annotated, Any, TypedDict
+from typing import Annotated, Any, TypedDict
 
 import typer
 
@@ -37,9 +37,7 @@ from osprotocol.cli.values import parse_duration
 from osprotocol.errors import NotSupportedError
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.workflow import known_queues
-
-if TYPE_CHECKING:
-    from osprotocol.cli.health import HealthServer
+lazy from osprotocol.cli.health import HealthServer, read_address
 
 Targets = Annotated[
     list[str] | None,
@@ -213,8 +211,6 @@ def _health_server(address: str | None) -> AbstractContextManager[HealthServer |
     """Return the context of the server for ``--health``, or a context that yields None without that option."""
     if address is None:
         return nullcontext()
-    from osprotocol.cli.health import HealthServer, read_address
-
     return HealthServer(*read_address(address))
 
 

@@ -47,6 +47,8 @@ from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
+lazy from osprotocol._engine.child_rollbacks import wait_for_child_rollbacks
+lazy from osprotocol._runtime.operations.steps.interruption import note_interruption
 
 _REFRESH_INTERVAL_S = 0.2
 _SERVER_OUTAGE_S = 60.0
@@ -148,8 +150,6 @@ class Follower:
 
     async def wait_for_child_rollbacks(self) -> None:
         """Keep this worker alive after the run's end, until its child runs have rolled back or a signal arrives."""
-        from osprotocol._engine.child_rollbacks import wait_for_child_rollbacks  # only a worker needs the engine
-
         engine: Any = engine_of(self.client)
         interrupts = self.interrupts
         # A Ctrl-C that has already been handled must not end this wait.
@@ -398,8 +398,6 @@ class Follower:
 
     async def _cancel(self) -> None:
         """Cancel the run, and release the hold so that its cleanup can execute."""
-        from osprotocol._runtime.operations.steps.interruption import note_interruption
-
         # The signal handler told the runtime that this process exits soon, so that steps hit by Ctrl-C are not recorded
         # as failed. Take that back, because the run's cleanup may fail like any other code.
         note_interruption(False)

@@ -23,6 +23,7 @@ from osprotocol.engine import Filter
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.workflow import Workflow
+lazy from osprotocol._engine.views.interrupted_runs import find_interrupted
 
 _SEARCHED_STATUSES = (RunStatus.IN_PROGRESS, RunStatus.AWAITING, RunStatus.PENDING)
 _CHOICES = """\
@@ -81,8 +82,6 @@ async def _find(client: Client, workflow: Workflow[..., Any], input_json: bytes)
     Only the newest page of each status is searched, so that a backlog of waiting runs neither hides the run nor slows
     the search.
     """
-    from osprotocol._engine.views.interrupted_runs import find_interrupted  # the engine is slow to import
-
     engine = embedded_engine_of(client)
     unfinished: list[RunSnapshot] = []
     for status in _SEARCHED_STATUSES:

@@ -310,7 +310,7 @@ class ScopedEngine:
             async for items in item_batches:
                 yield items
 
-    async def whole(self, holder: Holder) -> Holder:
+    async def whole[H: Holder](self, holder: H) -> H:
         """Return an event, step or request with its large value loaded in place of the preview, and redacted."""
         # `bytes_to_inline` is 0 if there is no large value, or if the value is over 1 MiB and so stays a preview.
         if not bytes_to_inline(holder):
@@ -321,8 +321,8 @@ class ScopedEngine:
             # If the run was deleted meanwhile, its workflow is unknown, and a viewer gets the whole result masked.
             with suppress(RunNotFoundError):
                 workflow = await self._workflow_of(loaded.run_id)
-            return await asyncio.to_thread(redact_event, loaded, fully=self._is_viewer, workflow=workflow)
-        visible: Holder = await asyncio.to_thread(redact_any, loaded, fully=self._is_viewer)
+            return cast(H, await asyncio.to_thread(redact_event, loaded, fully=self._is_viewer, workflow=workflow))
+        visible: H = await asyncio.to_thread(redact_any, loaded, fully=self._is_viewer)
         return visible
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:

@@ -8,7 +8,7 @@ without a request. `Authenticator` calls `Sessions.find` for each request that h
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from starlette.requests import HTTPConnection
 from starlette.responses import Response
@@ -16,10 +16,8 @@ from starlette.responses import Response
 from osprotocol._foundation.clock import Clock, to_datetime
 from osprotocol.errors import StoreError
 from osprotocol.server.settings import ServerSettings
-
-if TYPE_CHECKING:
-    from osprotocol._services.accounts.sessions import BrowserSession
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.accounts.sessions import BrowserSession
+lazy from osprotocol._services.services import Services
 
 ABSOLUTE = timedelta(days=7)
 """The lifetime of a session, however active it is."""

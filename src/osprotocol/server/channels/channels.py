@@ -8,7 +8,7 @@ person can answer a request without signing in, so it must not go where others c
 
 import asyncio
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from osprotocol._foundation.extras import has_extra
 from osprotocol._services.accounts.slack import SLACK
@@ -26,9 +26,7 @@ from osprotocol.server.channels.slack.message_sync import MessageSync
 from osprotocol.server.channels.threads import run_in_daemon_thread
 from osprotocol.server.outbound.proxy import OutgoingProxy
 from osprotocol.server.settings import ChannelSettings, SlackSettings
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
 
 _SEND_TIMEOUT_S: Final = 45.0
 """Shorter than the claim on a destination (`CLAIM_US` in `outbox.py`), after which another server may send there."""

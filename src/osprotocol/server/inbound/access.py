@@ -5,13 +5,10 @@ created and which carries a token. `http/middleware.py` accepts a large body onl
 """
 
 import hmac
-from typing import TYPE_CHECKING
 
 from osprotocol._store.callback_urls import SECRET_SETTING, token_of
 from osprotocol.errors import ReceiverNotFoundError
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
 
 
 async def is_callback_token(services: Services, key: str, name: str, token: str) -> bool:

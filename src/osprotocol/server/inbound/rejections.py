@@ -7,16 +7,14 @@ however many arrive, they cost at most one database write per second and one log
 import logging
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._store.tallies import QUIET_US, Tally, add_tallies, merge_tallies
 from osprotocol.errors import EngineClosedError, EngineError, ReceiverNotFoundError
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
 
 _REASON_BY_STATUS: Final = {
     401: "the signature is missing, wrong or too old; compare the receiver's secret with the sender's",

@@ -7,7 +7,6 @@ only `SingleSignOn`, which also exists if single sign-on is not configured.
 """
 
 import re
-from typing import TYPE_CHECKING
 
 from starlette.requests import HTTPConnection
 
@@ -20,9 +19,7 @@ from osprotocol.server.settings import ProxySettings, ServerSettings
 from osprotocol.server.sso.flow import FlowCookies
 from osprotocol.server.sso.provider import REDIRECT_PATH, Provider, check_secure_url
 from osprotocol.server.sso.proxy import AuthenticatingProxy, parse_network
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
 
 _HEADER_NAME = re.compile(r"[A-Za-z0-9-]+\Z")
 

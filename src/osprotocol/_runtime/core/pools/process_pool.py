@@ -23,16 +23,14 @@ from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._foundation.exit import STOP_NOTICE_S
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.start_barrier import StartBarrier
-
-if TYPE_CHECKING:
-    from osprotocol._client.current import Target
-    from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.core.pools.session import ProcessSession
+lazy from osprotocol._client.current import Target
+lazy from osprotocol._runtime.core.branches import Branch
+lazy from osprotocol._runtime.core.pools.session import ProcessSession
 
 _KILL_TIMEOUT_S = 2.0
 """How long the event loop blocks for killed processes. A process that is stuck in the kernel runs no more code."""
@@ -88,8 +86,6 @@ class StepProcesses:
 
     def take(self, branch: Branch) -> ProcessSession:
         """Return the process that a branch has already taken, or the most recently used idle process, or a new one."""
-        from osprotocol._runtime.core.pools.session import ProcessSession  # most workers never need it
-
         if branch not in self.session_by_branch:
             self.session_by_branch[branch] = (
                 self._idle.pop() if self._idle else ProcessSession(self.target, self._on_sigterm)

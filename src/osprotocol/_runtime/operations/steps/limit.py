@@ -14,7 +14,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event
@@ -28,9 +28,7 @@ from osprotocol._runtime.operations.steps.limit_keys import key_for
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.retry import RetryLater
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess
+lazy from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess
 
 _MAX_QUEUED_PER_RUN = 32
 """How many steps of a run may be in one queue. Without a bound, each replay of a large map would ask for all."""
@@ -156,8 +154,6 @@ class LimitedTries:
 
     async def _take_process(self) -> None:
         """Reserve a process for the try and let it load the step, before a start under the rate limit is used up."""
-        from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess  # most workers never need it
-
         self._process = LoadedProcess(self._call)
         await self._process.reserve()
 

@@ -67,6 +67,7 @@ from osprotocol._values.json import encode
 from osprotocol._values.serialization.codec import StableDump
 from osprotocol.errors import OSProtocolError, StepCrashedError, StepTimedOutError
 from osprotocol.workflow import running
+lazy from osprotocol._runtime.operations.steps.process import execute_in_process
 
 _NOT_STARTED = sentinel("_NOT_STARTED")
 """What a thread returns instead of calling the function, if its try was abandoned before the thread started."""
@@ -445,8 +446,6 @@ async def _in_process(
     call: StepCall, step: RunningStep, timer: TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[bytes, Any]:
     """Execute the try in a step process, inside the wrapper that `testing.verify` may have installed."""
-    from osprotocol._runtime.operations.steps.process import execute_in_process  # most workers never need it
-
     on_begin = None if timer is None else timer.start
     execute, around = partial(execute_in_process, call, step, on_begin), call.definition.around
     return await (execute(*args, **kwargs) if around is None else around(execute, *args, **kwargs))

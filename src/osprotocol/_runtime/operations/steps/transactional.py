@@ -16,6 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+lazy import sqlite3
 
 from osprotocol._definition import transactions
 from osprotocol._foundation.ids import random_uuid
@@ -27,6 +28,7 @@ from osprotocol._runtime.stored.events import RECEIPT_MARK
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError, SecondLibraryError
 from osprotocol.workflow import StepDefinition
+lazy from osprotocol._runtime.receipts import with_django
 
 
 def has_receipt_key(call: StepCall) -> bool:
@@ -49,8 +51,6 @@ def add_receipt(call: StepCall) -> None:
     receipt = Receipt(key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
     # A string is the alias of a Django database. Anything else creates SQLAlchemy sessions.
     if isinstance(source, str):
-        from osprotocol._runtime.receipts import with_django
-
         transact = functools.partial(with_django.call_in_transaction, source, receipt)
     else:
         from osprotocol._runtime.receipts import with_sqlalchemy
@@ -91,8 +91,6 @@ def check_declared_transactions() -> None:
     """
     for step, (source, is_async) in transactions.source_by_step.items():
         if isinstance(source, str):
-            from osprotocol._runtime.receipts import with_django
-
             connection = with_django.connection_of(step, source)
             if connection.vendor == "sqlite":
                 _check_file(step, connection.settings_dict["NAME"])
@@ -109,8 +107,6 @@ def _check_file(step: str, path: str | Path) -> None:
 
     The engine raises `SecondLibraryError` when `sqlite3` tries to open that file, so the check attempts just that.
     """
-    import sqlite3
-
     try:
         with suppress(sqlite3.Error):
             sqlite3.connect(f"{Path(path).absolute().as_uri()}?mode=ro", uri=True).close()

@@ -9,7 +9,7 @@ at one address (`_services/notifications/outbox.py`).
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from osprotocol._engine.views.lookup import find_request
 from osprotocol._foundation.clock import US_PER_S
@@ -31,9 +31,7 @@ from osprotocol.errors import UsageError
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.slack.api import RATE_LIMITED, CallError, SlackClient
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, SlackMessage, request_message
-
-if TYPE_CHECKING:
-    from osprotocol._services.services import Services
+lazy from osprotocol._services.services import Services
 
 _RETRY_US: Final = 60 * US_PER_S
 _DELETED: Final = SlackMessage("This request was deleted.", [])
