@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from osprotocol import Context, RunSnapshot, testing, workflow
+from osprotocol._legacy.old_digests import arguments_digest
 from osprotocol._runtime.calls.arguments import Arguments
-from osprotocol._runtime.compat.old_digests import arguments_digest
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 

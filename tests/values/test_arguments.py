@@ -22,8 +22,8 @@ import pytest
 from pydantic import BaseModel, ConfigDict, PrivateAttr
 
 from osprotocol import Retry, step, testing, workflow
+from osprotocol._legacy import old_digests
 from osprotocol._runtime.calls.arguments import Arguments
-from osprotocol._runtime.compat import old_digests
 from osprotocol._runtime.stored.fingerprints import Fingerprint
 from osprotocol._values.identity.copies import Copier
 from osprotocol.errors import RunFailedError

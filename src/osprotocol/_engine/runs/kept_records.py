@@ -17,11 +17,11 @@ from collections.abc import Iterator
 
 from osprotocol._engine.runs import rollbacks
 from osprotocol._foundation.clock import to_iso
+from osprotocol._legacy.old_journals import without_cancelled_children
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.positions import downstream_of
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.compat.old_journals import without_cancelled_children
 from osprotocol._runtime.replay.finished_cleanups import finished_cleanups
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal

@@ -17,9 +17,9 @@ The keys and the checksums are stored, so their formulas must not change.
 from collections import Counter
 from contextvars import ContextVar
 
+from osprotocol._legacy.old_journals import counts_generated_values, may_have_generated_values
 from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.compat.old_journals import counts_generated_values, may_have_generated_values
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import UNCERTAIN_GENERATED_VALUES

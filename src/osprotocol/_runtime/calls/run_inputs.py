@@ -19,8 +19,8 @@ comparison with old records here and in `run_call.py`.
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from osprotocol._legacy import first_release
 from osprotocol._runtime.calls.arguments import arguments_digest
-from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, IdentityDigests, format_fingerprint
 from osprotocol._values.identity.content import ContentReader, canonical_json

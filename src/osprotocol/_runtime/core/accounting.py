@@ -19,12 +19,12 @@ saga block or `ctx.host`. Here, the branch's *prefix* includes the last dot: ``3
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from osprotocol._legacy.old_journals import was_answer_skipped
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import group_of, groups_around, is_past, last_operation_by_branch, next_position
 from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Caller
-from osprotocol._runtime.compat.old_journals import was_answer_skipped
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.pending_work import PendingWork

@@ -24,6 +24,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
+from osprotocol._legacy import first_release
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
 from osprotocol._lifecycle.formats import STOPPED_WORK
@@ -34,7 +35,6 @@ from osprotocol._runtime.calls.describe import (
     CallArguments,
     old_child_digest,
 )
-from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
 from osprotocol._runtime.core.outcome_queue import Moment

@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._foundation import debugger
-from osprotocol._runtime.compat import first_release
+from osprotocol._legacy import first_release
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.failures import error_info, note_items
 from osprotocol._runtime.operations.matching.recorded_calls import load_or_stop

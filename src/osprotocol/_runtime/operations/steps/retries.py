@@ -19,9 +19,9 @@ from typing import Any, NamedTuple
 
 from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_MS
+from osprotocol._legacy import first_release
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Wait, Withdrawn
 from osprotocol._runtime.failures import error_info, summary_of

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, assert_never
 
+from osprotocol._legacy.old_digests import arguments_digest
 from osprotocol._lifecycle import policy
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.compat.old_digests import arguments_digest
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._values.type_metadata import without_metadata

@@ -9,7 +9,7 @@ from typing import Any
 
 from pydantic import Field
 
-from osprotocol._runtime.compat.first_release import restore_error_text
+from osprotocol._legacy.first_release import restore_error_text
 from osprotocol.errors import ApprovalRejectedError
 from osprotocol.protocol import request
 
