@@ -1,7 +1,6 @@
 """`CurrentStep`: the interface through which a step's code reads its own details and reports to its run.
 
-The runtime has one implementation for steps in the worker and one for steps with ``process=True``. Users subclass it in
-their tests, so members that were added after the first release are not abstract.
+The runtime has one implementation for steps in the worker and one for steps with ``process=True``.
 """
 
 import threading
@@ -27,9 +26,9 @@ class CurrentStep(ABC):
     name: str
 
     @property
+    @abstractmethod
     def run_id(self) -> str:
         """The id of the step's run. `retry()` and `fork()` start a run with a new one."""
-        raise NotImplementedError
 
     @property
     def labels(self) -> dict[str, str]:
@@ -37,11 +36,12 @@ class CurrentStep(ABC):
         return RunLabels.parse(self._labels).user
 
     @property
+    @abstractmethod
     def arguments(self) -> dict[str, Any]:
         """The arguments of the call by the names of their parameters, including defaults."""
-        raise NotImplementedError
 
-    def _note_wait(self, run_id: str, is_waiting: bool) -> None:  # noqa: B027 - a user's stand-in needs none
+    @abstractmethod
+    def _note_wait(self, run_id: str, is_waiting: bool) -> None:
         """Note that the step's code begins or ends a wait for another run."""
 
     @property
@@ -49,21 +49,21 @@ class CurrentStep(ABC):
         """Whether the step wants `_note_direct_call` to be called, because it may still warn of such a call."""
         return False
 
-    def _note_limited_call(self, name: str, limit: Limit) -> None:  # noqa: B027 - a user's stand-in needs none
+    def _note_limited_call(self, name: str, limit: Limit) -> None:  # noqa: B027 - only the worker's own steps note it
         """Note that the step's code calls a step or task as a plain function, so that its limit does not apply."""
 
-    def _note_direct_call(self, name: str, lost: list[str]) -> None:  # noqa: B027 - a user's stand-in needs none
+    def _note_direct_call(self, name: str, lost: list[str]) -> None:  # noqa: B027 - only the worker's own steps note it
         """Note that the step's code calls a step, task or workflow as a plain function, without the options `lost`."""
 
     @property
+    @abstractmethod
     def _starters(self) -> tuple[str, ...]:
         """The names of the people who started the run."""
-        return ()
 
     @property
+    @abstractmethod
     def _labels(self) -> str:
         """The run's labels as they are stored."""
-        return "{}"
 
     @property
     @abstractmethod
@@ -92,6 +92,7 @@ class CurrentStep(ABC):
             raise InvalidOptionError(transactions.OPTION, "is not set for this step; write @step(transaction=...)")
         return transaction
 
+    @abstractmethod
     def callback_url(self, name: str) -> str:
         """Return a callback URL for a service that answers later. What it posts there becomes a message to the run.
 
@@ -110,7 +111,6 @@ class CurrentStep(ABC):
         Raises:
             NotSupportedError: ``osp serve`` has never been started for this database.
         """
-        raise NotImplementedError
 
     @abstractmethod
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
@@ -123,6 +123,7 @@ class CurrentStep(ABC):
         """
 
     @property
+    @abstractmethod
     def checkpoint(self) -> Any:
         """The last value that this call of the step has given to `save_checkpoint`, in any attempt; None at first.
 
@@ -132,8 +133,8 @@ class CurrentStep(ABC):
         Raises:
             WorkflowDefinitionError: as for `save_checkpoint`.
         """
-        raise NotImplementedError
 
+    @abstractmethod
     def save_checkpoint(self, value: Any) -> None:
         """Save how far the step has got, so that its next attempt continues from there. Call it after the work.
 
@@ -167,8 +168,8 @@ class CurrentStep(ABC):
                 ``atomic()``; or this is the code of another step or task, which the step calls as a plain function.
             asyncio.CancelledError: a timeout, a cancel or a deploy has stopped the attempt. This ends its thread too.
         """
-        raise NotImplementedError
 
+    @abstractmethod
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
         """Record what the step has spent, for example after each call of a language model. Amounts add up.
 
@@ -184,7 +185,6 @@ class CurrentStep(ABC):
         Raises:
             InvalidOptionError: an amount is negative or not a number.
         """
-        raise NotImplementedError
 
     @abstractmethod
     def log(self, message: str, /, **fields: Any) -> None:
@@ -195,6 +195,7 @@ class CurrentStep(ABC):
             **fields: named values to store with the line.
         """
 
+    @abstractmethod
     def send(self, data: Any) -> None:
         """Stream data to everyone who is watching the run, for example the next tokens from a language model.
 
@@ -208,4 +209,3 @@ class CurrentStep(ABC):
             InvalidValueError: `data` cannot be converted to JSON.
             LimitExceededError: `data` is larger than the limit `PAYLOAD_BYTES`.
         """
-        raise NotImplementedError

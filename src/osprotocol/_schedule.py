@@ -3,7 +3,6 @@
 from datetime import datetime, timedelta, tzinfo
 from typing import Any
 
-from osprotocol._definition.options import warn_of_rule
 from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle.ticks import rule_text
 from osprotocol.engine import NewSchedule
@@ -109,7 +108,6 @@ def new_schedule(
     rule = rule_text(rule)
     if overlap not in ("skip", "allow", "cancel"):
         raise InvalidOptionError("overlap", f"must be 'skip', 'allow' or 'cancel', not {overlap!r}")
-    warn_of_rule(name, str(rule))
     options = run.workflow._keyed(run.options, run._data)
     return NewSchedule(
         check_name(name, "schedule name"), rule, str(zone), overlap, run.workflow.name, run._data, options

@@ -10,6 +10,7 @@ import pytest
 from osprotocol import errors as e
 from osprotocol import step, testing
 from osprotocol.context import Context
+from osprotocol.errors import InvalidOptionError
 from tests.http.servers import defined, echo, site
 
 
@@ -42,13 +43,18 @@ async def test_an_answer_that_is_no_date_is_rejected_at_once():
         assert await execution.result == "2031-01-31"
 
 
-async def test_a_schedule_is_stored_in_the_spelling_of_the_releases(caplog):
+async def test_a_schedule_is_stored_in_the_spelling_of_the_releases():
     async with defined(echo) as workflow, site() as there:
-        typed = (("@Daily", "europe/berlin"), ("Every 1h 30m", ZoneInfo("Asia/Tokyo")), ("*/90 * * * *", "utc"))
+        typed = (("@Daily", "europe/berlin"), ("Every 1h 30m", ZoneInfo("Asia/Tokyo")), ("*/60 * * * *", "utc"))
         made = [await there.client.schedule("s", rule, workflow.create_run(1), zone=zone) for rule, zone in typed]
-        stored = [("@daily", "Europe/Berlin"), ("every 5400", "Asia/Tokyo"), ("*/90 * * * *", "UTC")]
+        stored = [("@daily", "Europe/Berlin"), ("every 5400", "Asia/Tokyo"), ("*/60 * * * *", "UTC")]
         assert [(one.info.rule, one.info.zone) for one in made] == stored
-        assert "only one minute an hour, not every 90 minutes; for an interval, use the rule 'every 90m'" in caplog.text
+
+
+async def test_a_cron_step_beyond_its_field_is_rejected():
+    async with defined(echo) as workflow, site() as there:
+        with pytest.raises(InvalidOptionError, match="not every 90 minutes; for an interval, use the rule 'every 90m'"):
+            await there.client.schedule("s", "*/90 * * * *", workflow.create_run(1))
 
 
 async def test_a_uuid_is_a_key_and_text_with_a_unit_is_a_duration():

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from osprotocol import Context, RunSnapshot, testing, workflow
-from osprotocol._legacy.old_digests import arguments_digest
+from osprotocol._legacy.digests import arguments_digest
 from osprotocol._runtime.calls.arguments import Arguments
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
@@ -146,4 +146,4 @@ async def test_our_own_objects_keep_the_digests_of_their_recorded_class_names():
 def test_a_snapshot_has_the_digests_that_release_0_2_computed():
     """A new field belongs in `NEWER_FIELDS`."""
     found = Arguments((RunSnapshot.model_construct(id="a", workflow="w"),), {})
-    assert (found.digest, found.old_digests[0]) == ("ad8c874a86b51ddd", "a7f2897b4ae3f58b")
+    assert (found.digest, found.old.first_digests.late) == ("ad8c874a86b51ddd", "a7f2897b4ae3f58b")

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from osprotocol._legacy.old_tool_calls import has_old_try
+from osprotocol._legacy.tool_calls import has_old_try
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.replay.history import History
 

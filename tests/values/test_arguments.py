@@ -22,7 +22,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict, PrivateAttr
 
 from osprotocol import Retry, step, testing, workflow
-from osprotocol._legacy import old_digests
+from osprotocol._legacy import digests as old_digests
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.stored.fingerprints import Fingerprint
 from osprotocol._values.identity.copies import Copier

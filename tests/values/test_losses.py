@@ -16,7 +16,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, PrivateAttr, SecretStr
 
 from osprotocol import Context, Execution, step, testing, workflow
-from osprotocol._runtime.calls.run_inputs import old_child_digest
+from osprotocol._legacy.first_release import child_digests
 from osprotocol._values.redaction import MASK, redact
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError, RunFailedError, WorkflowDefinitionError
@@ -147,7 +147,7 @@ async def test_a_child_that_was_started_with_a_loss_goes_on(monkeypatch: pytest.
             )
             patch.setattr(
                 "osprotocol._runtime.operations.children.run_call.child_digest",
-                lambda workflow, data, key: old_child_digest(data),
+                lambda workflow, data, key: child_digests(data)[0],
             )
             patch.setattr("osprotocol._values.serialization.codec.metadata_for", lambda notes: "")
             execution = await old.start()

@@ -68,7 +68,7 @@ def test_a_frame_matches_the_digest_that_a_release_gave_it_under_pandas_2(gap):
         cells = pd.DataFrame({0: pd.Series([text, gap], dtype=dtype), 1: TIMES.as_unit(unit)})
         return (cells.set_axis(pd.Index(["name", "at"], dtype=dtype), axis=1),)
 
-    recorded = Fingerprint(Arguments(frame("a", object, "ns"), {}).legacy_form.digest, identity=IdentityDigests())
+    recorded = Fingerprint(Arguments(frame("a", object, "ns"), {}).old.raw.digest, identity=IdentityDigests())
     assert [Arguments(frame(one, "str", "us"), {}).differing(recorded) is None for one in "ab"] == [True, False]
 
 
@@ -108,7 +108,7 @@ def test_the_width_of_numbers_is_a_difference(column):
 
 
 def test_an_array_of_numbers_keeps_its_released_digest():
-    assert not Arguments((np.arange(3),), {}).has_legacy_digest
+    assert not Arguments((np.arange(3),), {}).is_version_dependent
 
 
 def test_a_path_that_python_3_13_has_stored_is_read():

@@ -54,8 +54,7 @@ async def store_runs[R: _PendingRun](engine: Engine, runs: list[R], options: Run
     try:
         return await engine.start_many(runs[0].workflow, inputs, options)
     except IdempotencyConflictError:
-        # Old releases only: they sorted neither a set of inputs nor the sets within an input. The keys may belong to
-        # such a start, so try again with everything unsorted, if that makes a difference.
+        # The keys may belong to a start with unsorted sets; see `_legacy/unsorted_sets.py`.
         unsorted_inputs = in_caller_order(runs, [unsorted_json_of(data) for data in inputs])
         if unsorted_inputs == inputs:
             raise

@@ -171,14 +171,14 @@ def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
 def _must_omit_default(default: Any, *, is_undeclared: bool) -> bool:
     """Return whether a default must be left out of the stored input.
 
-    This applies to every call. Releases up to 0.3.0 could not store such a default, so storing it would change the
-    digests of calls. They could not store a lazy text, such as Django's translations, and without a declared type
-    (`is_undeclared`) neither bytes, subclasses of dates and times, nor dicts with integer keys.
+    This applies to every call, and stored digests depend on it. It holds for a lazy text, such as Django's
+    translations, and without a declared type (`is_undeclared`) for bytes, subclasses of dates and times, and dicts with
+    integer keys.
     """
     # `levels_of` yields the default and everything nested in it, one level at a time.
     for part in (part for level, _ in levels_of(default) for part in level):
         cls = type(part)
-        # `scalars.name_of` recognizes the classes of numpy and pandas, which those releases could store.
+        # `scalars.name_of` recognizes the classes of numpy and pandas, which are stored.
         is_date_subclass = issubclass(cls, date | time) and cls.__module__ != "datetime" and not scalars.name_of(cls)
         has_int_keys = issubclass(cls, dict) and int in map(type, part)
         needs_declared_type = cls is bytes or is_date_subclass or has_int_keys

@@ -18,7 +18,6 @@ from datetime import datetime, timedelta
 from functools import cache
 from inspect import Parameter
 from typing import Any
-lazy import logging
 
 from osprotocol._definition.transactions import TransactionSource
 from osprotocol._foundation.clock import SystemClock
@@ -32,7 +31,6 @@ from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, RunOptionsDict, no_options
 from osprotocol.protocol.timeout import Timeout
-lazy from osprotocol._lifecycle.cron import oversized_step
 lazy from osprotocol._lifecycle.ticks import check_rule, rule_text
 lazy from osprotocol.protocol.limit import Limit
 
@@ -189,7 +187,6 @@ def validate_schedule(workflow: str, rule: Any, zone: Any, parameters: Sequence[
     except InvalidOptionError as error:
         option = "zone" if error.option == "zone" else "schedule"
         raise InvalidOptionError(f"{workflow}.{option}", error.problem) from None
-    warn_of_rule(workflow, checked_rule.text)
     variadic = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
     required = [
         parameter.name
@@ -202,15 +199,6 @@ def validate_schedule(workflow: str, rule: Any, zone: Any, parameters: Sequence[
             workflow, f"schedule= passes no arguments, but it needs {', '.join(required)}; {advice}"
         )
     return checked_rule.text, checked_rule.zone
-
-
-def warn_of_rule(name: str, rule: str) -> None:
-    """Log a warning if a cron rule does not do what it seems to, such as ``*/90 * * * *``.
-
-    This is not an error, because earlier releases accepted such rules.
-    """
-    if problem := oversized_step(rule):
-        logging.getLogger("osprotocol").warning("schedule %s: %s", name, problem)
 
 
 def run_options(
@@ -329,8 +317,7 @@ def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: st
             least = 0 if (call, name) == ("wait_for_approval", "timeout") else 1
             changes[f"{name}_ms"] = parse_duration_ms(changes.pop(name), f"{call}.{name}", least=least)
     changed = replace(config, **changes)
-    # Old releases only: a replay needs the original order of names that were passed as a set, which `replace` does not
-    # copy. The dataclass is frozen, so assign through `vars`.
+    # `replace` does not copy this. The dataclass is frozen, so assign through `vars`.
     if config._order_by_set:
         vars(changed)["_order_by_set"] = config._order_by_set | changed._order_by_set
     return changed

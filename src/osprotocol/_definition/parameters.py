@@ -29,6 +29,7 @@ from typing import Annotated, Any, NotRequired, TypeAlias, TypedDict, cast
 from pydantic import BaseModel, ConfigDict, Field, RootModel
 from pydantic_core import PydanticSerializationError, from_json, to_jsonable_python
 
+from osprotocol._legacy.bare_inputs import load_bare_input
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import SCALARS, kind_of
 from osprotocol._values.json import digest, encode
@@ -46,7 +47,7 @@ from osprotocol._values.type_metadata import ValueWithMetadata, has_metadata, me
 from osprotocol.errors import InvalidValueError
 
 _NAMED_PREFIX = "named:"
-"""The prefix of an input's digest. Release 0.1 wrote no prefix, and stored bare values."""
+"""The prefix of an input's digest. Without it, the input is a bare value."""
 
 Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 """The positional and keyword arguments of a call."""
@@ -311,7 +312,7 @@ class Parameters:
         """
         if digest.startswith(_NAMED_PREFIX):
             return self._arguments(self._codec.load(data))
-        return self._arguments(self._load_bare(data if isinstance(data, str) else data.decode()))
+        return self._arguments(load_bare_input(self._codec, self._names, data))
 
     def is_same(
         self, stored: str | bytes, digest: str, data: bytes, *, as_written: bool = False, exactly: bool = False
@@ -327,7 +328,7 @@ class Parameters:
             data: the input of the new call.
             as_written: treat equal values with different JSON as different, such as 1 and 1.0. The order of sets and
                 keys never counts.
-            exactly: also require the same type metadata, which earlier releases did not write.
+            exactly: also require the same type metadata.
 
         Raises:
             InvalidValueError: the stored input does not match the current types.
@@ -349,17 +350,6 @@ class Parameters:
             return False
         # The canonical form ignores the order of sets and keys, but tells 1 from 1.0.
         return not as_written or canonical(stored_values) == canonical(new_values)
-
-    def _load_bare(self, data: str) -> dict[str, Any]:
-        """Old releases only: load an input of 0.1, which is the only argument's bare value, or null for none."""
-        if not self._names:
-            return {}
-        try:
-            return self._codec.load(f"{{{encode(self._names[0])}:{data}}}")
-        except InvalidValueError:
-            if data != "null":
-                raise
-            return self._codec.load("{}")
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
         """Convert values by name to ``(args, kwargs)``. Only positional-only parameters are passed by position."""

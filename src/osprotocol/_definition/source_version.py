@@ -11,7 +11,6 @@ counts as an import of the module that defines it, as a function or class does.
 import hashlib
 import inspect
 import os
-import re
 import sys
 from collections.abc import Callable
 from functools import lru_cache
@@ -21,7 +20,7 @@ from typing import Any
 
 from osprotocol._foundation.packages import PYTHON, installed_root
 
-_DIGEST_CHARACTERS = 12
+DIGEST_CHARACTERS = 12
 _OSPROTOCOL = f"{Path(__file__).parents[1]}{os.sep}"
 
 
@@ -46,22 +45,15 @@ def digest_of_source(function: Callable[..., Any], *kinds: type, with_installed:
         for file in sorted(_imported_files(module, (FunctionType, *kinds))):
             if with_installed or not _is_dependency(file, str(module.__file__)):
                 hasher.update(_file_digest(file))
-    return hasher.hexdigest()[:_DIGEST_CHARACTERS]
+    return hasher.hexdigest()[:DIGEST_CHARACTERS]
 
 
-def source_versions_of(
-    function: Callable[..., Any], version: str | None, *kinds: type
-) -> tuple[str, dict[str | None, str]]:
-    """Return a workflow's source version, and a mapping from its old spelling to the current one.
-
-    Old releases only: those up to 0.4.0 also digested the packages that are installed under the workflow's folder, as
-    in a ``.venv``. The mapping is empty if that makes no difference.
-    """
+def source_version_of(
+    function: Callable[..., Any], version: str | None, *kinds: type, with_installed: bool = False
+) -> str:
+    """Return a workflow's source version. The arguments are those of `digest_of_source`, and its ``version=``."""
     prefix = f"{version}/" if version else ""  # the digest is still needed: an edit may keep the version
-    source_version = prefix + digest_of_source(function, *kinds)
-    former = prefix + digest_of_source(function, *kinds, with_installed=True)
-    current_by_former: dict[str | None, str] = {} if former == source_version else {former: source_version}
-    return source_version, current_by_former
+    return prefix + digest_of_source(function, *kinds, with_installed=with_installed)
 
 
 def limit_key_digest_of(function: Callable[..., Any], key_of: Callable[..., Any] | None, *kinds: type) -> str:
@@ -74,16 +66,7 @@ def limit_key_digest_of(function: Callable[..., Any], key_of: Callable[..., Any]
     functions = (function, key_of) if inspect.isfunction(key_of) else (function,)
     # Installed packages count: a new digest only makes workers compute the keys again, and an upgrade may change them.
     digests = (digest_of_source(source, *kinds, with_installed=True) for source in functions)
-    # Old releases only: those up to 0.3.0 did not sort sets in keys. The prefix makes workers recompute such keys.
-    return "sorted " + "".join(digests)
-
-
-def version_in(source_version: str) -> str | None:
-    """Return the workflow's ``version=`` from a recorded source version; None if that is only a digest."""
-    version, _, digest = source_version.rpartition("/")
-    if not re.fullmatch(f"[0-9a-f]{{{_DIGEST_CHARACTERS}}}", digest):
-        return source_version  # Old releases only: up to 0.3.0, a version had no digest.
-    return version or None
+    return "sorted " + "".join(digests)  # The prefix names how keys are spelled: with sorted sets.
 
 
 def _is_dependency(file: str, app_file: str) -> bool:

@@ -92,8 +92,7 @@ def handles_cancel(coroutine: Any, *, by_spelling: bool) -> bool:
 
     Args:
         coroutine: the suspended code.
-        by_spelling: do not resolve the names in `except` clauses. Pass True to replay a stop that a release up to 0.5.0
-            has recorded.
+        by_spelling: do not resolve the names in `except` clauses. See `_legacy/stops.py`.
     """
     for suspended in await_chain(coroutine):
         frame = suspended.frame
@@ -179,8 +178,7 @@ def is_before_finally(frames: Iterable[FrameType], *, by_spelling: bool) -> bool
 
     Args:
         frames: the frames of the suspended code.
-        by_spelling: do not resolve the names in `except` clauses. Pass True to replay a stop that a release up to 0.5.0
-            has recorded.
+        by_spelling: do not resolve the names in `except` clauses. See `_legacy/stops.py`.
     """
     # `finally_blocks` goes by spelling, and includes `except (*ERRORS, OSError)`. With the frame, such a clause may
     # turn out to name ordinary classes.

@@ -33,8 +33,7 @@ Test: TypeAlias = tuple[dis.Instruction, ...]
 class Clauses(NamedTuple):
     """The `except` clauses of a `try` statement, or its `finally` block.
 
-    The methods take the frame in which to look up names. With None, only the spelling of a clause counts, which is how
-    the journals of releases up to 0.5.0 are replayed.
+    The methods take the frame in which to look up names. With None, only the spelling of a clause counts.
 
     Attributes:
         tests: the test of each clause that may be resolved.

@@ -1,4 +1,4 @@
-"""Old releases only: approval models that serialize and print as those of the first release (early 0.1) did.
+"""Approval models that serialize and print as those of the first release (early 0.1) did.
 
 Workflow code may have passed an approval, or its text, on to a step. Fields that were added later would change that
 step's digest, and the replay of an old run would no longer match. The classes keep the names of the current models,

@@ -1,4 +1,4 @@
-"""Old releases only: reconstructs the order in which releases up to 0.3.0 digested the sets in a request's rules.
+"""Reconstructs the order in which releases up to 0.3.0 digested the sets in a request's rules.
 
 The *rules* of an approval are a tuple of its options, such as its timeout and approvers, and their digest is part of
 the request's fingerprint. If the user passes names as a set, this release sorts them. The earlier releases took the

@@ -1,4 +1,4 @@
-"""Old releases only: matches a start with the runs of releases up to 0.3.0, which did not sort sets in JSON.
+"""Matches a start with the runs of releases up to 0.3.0, which did not sort sets in JSON.
 
 If the arguments or the key of a limit contain a set, such a run may have other JSON for an equal value. So
 `_engine/runs/start.py` gives a start the *former*, unsorted spellings too:

@@ -4,7 +4,7 @@ A cron *rule* has five *fields*. A field is a comma-separated list of *terms*, s
 the *step*.
 
 Workers of earlier releases must be able to read a stored rule, so `plain_fields` rewrites `?` and ranges that wrap
-around before a schedule is saved. `oversized_step` words the warning about a common mistake. `ticks.py` evaluates the
+around before a schedule is saved. `oversized_step` words the error for a common mistake. `ticks.py` evaluates the
 rules.
 """
 
@@ -88,7 +88,7 @@ def _value(word: str, field: _Field) -> int | None:
 
 
 def oversized_step(text: str) -> str | None:
-    """Return a warning if a step is longer than its field, as in ``*/90 * * * *``; otherwise None."""
+    """Return the problem if a step is longer than its field, as in ``*/90 * * * *``; otherwise None."""
     for part, field in zip(text.split(), _FIELDS, strict=False):
         for step in re.findall(r"/([0-9]{1,9})", part):
             if int(step) > len(field.values):

@@ -18,7 +18,7 @@ lazy from cronsim import CronSim, CronSimError
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, from_datetime, to_datetime
 from osprotocol._foundation.durations import read_duration
-from osprotocol._lifecycle.cron import plain_fields
+from osprotocol._lifecycle.cron import oversized_step, plain_fields
 from osprotocol.errors import InvalidOptionError
 
 _CRON_BY_NAME = {
@@ -149,7 +149,8 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
     """Validate a rule and its zone, and return them in their stored spelling. An interval counts from `now`.
 
     Raises:
-        InvalidOptionError: the text is not a rule, the time zone is unknown, or the rule is never due.
+        InvalidOptionError: the text is not a rule, has a step beyond its field, or is never due; or the time zone is
+            unknown.
     """
     zone = zone_named(zone).key
     text = _plain_rule(" ".join(str(text).split()))
@@ -165,6 +166,8 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
         )
     if field_count != _CRON_FIELD_COUNT:
         raise InvalidOptionError("rule", f"{text!r} must have five cron fields, such as '0 9 * * MON-FRI'")
+    if problem := oversized_step(text):
+        raise InvalidOptionError("rule", problem)
     rule = Rule(text, zone, now)
     try:
         first_tick = rule.next_tick(now)

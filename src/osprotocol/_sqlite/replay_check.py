@@ -21,6 +21,7 @@ import apsw
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
+from osprotocol._legacy.crashes import is_excused
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.replay_check import check_replay
@@ -115,7 +116,7 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     # A wait may have ended before the crash without its end being in the journal. The replay cannot get past such a
     # wait, so assume that the run may stop behind it. A crash is excused if an upgrade of packages may be all that has
     # changed since.
-    has_unchecked_crash = any(crash.ended_waits and not crash.is_excused(workflow) for crash in crash_replay.crashes)
+    has_unchecked_crash = any(crash.ended_waits and not is_excused(crash, workflow) for crash in crash_replay.crashes)
     stops_if_killed = replay.problem is None and (has_unchecked_crash or bool(crash_replay.differences))
     # `replaced` has the positions at which the changed code has replaced an operation that had started.
     replaces_request = any(replay.history.recorded[position].kind == "request" for position in replay.matcher.replaced)

@@ -86,7 +86,7 @@ def item_details(items: Sequence[str]) -> dict[str, Any]:
 
 
 def items_in(details: Any) -> list[str]:
-    """Return the failed items that the ``details`` of an error name. Releases up to 0.5.0 stored none."""
+    """Return the failed items that the ``details`` of an error name. There may be none."""
     items = details.get(_ITEMS_FIELD) if isinstance(details, dict) else None
     return [str(item) for item in items] if isinstance(items, list) else []
 

@@ -382,7 +382,7 @@ def _arguments_from_word(word: str, main_name: str | None, schema: dict[str, Any
 def _text_in_json_file(word: str, text: str, name: str, subject: str) -> str:
     """Return the value for the string parameter `name` from a JSON file that has no key for any parameter.
 
-    A JSON string is decoded. Anything else is passed as the file's whole text, as earlier releases did. The exception
+    A JSON string is decoded. Anything else is passed as the file's whole text. The exception
     is an object whose only key looks like a misspelling of `name`, such as ``{"promt": "..."}``, which is rejected.
     """
     value = parse(text, subject)

@@ -35,7 +35,7 @@ class OSProtocolError(Exception):
     rest: ClassVar[str] = ""
     """A hint that follows a truncated message and says where to find the rest. It is a template, like `_text`."""
     _verbatim: str = ""
-    """If set, the whole message, untruncated. For example, a replay may need the wording of an earlier release."""
+    """If set, the whole message, untruncated. For example, a replay may need the wording that its first pass saw."""
     _addition: str = ""
     """A suffix of the message that is never truncated, such as the warning about a suggested remedy, or the run that
     continues this run. It includes its own separator."""

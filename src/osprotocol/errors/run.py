@@ -252,11 +252,7 @@ class ChildFailedError(RunError):
 
     code = "child-failed"
     _cancel_reason: str | None = None
-    """Why the child was cancelled, for the list of failed items of `ctx.map`; None without a reason.
-
-    Old releases only: it is also None if a release up to 0.4.0 recorded the cancel, so that a replay sees the same
-    texts as the first pass.
-    """
+    """Why the child was cancelled, for the list of failed items of `ctx.map`; None if the record has no reason."""
     rest = "the rest: osp logs {run_id}"
 
     def __init__(

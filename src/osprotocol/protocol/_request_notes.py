@@ -3,8 +3,6 @@
 An *interrupt* is an input request from LangGraph's ``interrupt()`` that also accepts approve and reject. The flag is
 not a field of `Request`, so it travels in ``notes``, the extra object of a JSON body that is meant only for the Python
 client: ``"notes": {"interrupt": "true"}``. The server calls `json_with_notes`, and the client `apply_notes`.
-
-Old releases only: their clients ignore ``notes``. Their servers send none, and accept no vote on an interrupt.
 """
 
 from collections.abc import Mapping

@@ -302,7 +302,7 @@ class Approval[T = Any](Wire):
 
     def __bool__(self) -> bool:
         """Return True, even after a rejection. Test `approved` instead."""
-        # It must stay true: released code such as `if approval and not approval.approved` would miss a rejection.
+        # It must stay true: code such as `if approval and not approval.approved` would miss a rejection.
         if (observer := observer_by_id.get(id(self))) is not None:
             # Frame 1 is the code that tests the approval.
             observer.on_truth_test(sys._getframe(1))

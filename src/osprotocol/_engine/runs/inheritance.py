@@ -19,6 +19,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from osprotocol._engine.runs import chapters
+from osprotocol._legacy.late_results import reuse_warning
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.completion import cleanup_problem
@@ -138,8 +139,7 @@ def _call_of(record: Recorded) -> tuple[str, str, str | None, str | None]:
 
 def _log_warnings(transaction: Transaction, run_key: int, source: RunState, kept: History) -> None:
     """Log warnings to the new run about kept work that may be incomplete, and finished work that it may repeat."""
-    # Old releases only: up to 0.4.0, a late result may come from a step that gave up early (`is_unverified`).
-    warnings = [record.reuse_warning for record in kept.reusable if record.is_unverified]
+    warnings = [reuse_warning(record) for record in kept.reusable if record.is_unverified]
     # These steps returned after they had seen their stop signal. A fork is meant to repeat steps, and needs no warning.
     if kept.discarded_results and is_retry(transaction.state(run_key)):
         warnings += warnings_for_retry(kept)

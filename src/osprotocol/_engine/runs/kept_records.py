@@ -17,7 +17,7 @@ from collections.abc import Iterator
 
 from osprotocol._engine.runs import rollbacks
 from osprotocol._foundation.clock import to_iso
-from osprotocol._legacy.old_journals import without_cancelled_children
+from osprotocol._legacy.events import without_cancelled_children
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.positions import downstream_of
@@ -173,7 +173,6 @@ class _Cleanup:
             or event.position in self._handlers
             or block_of(event.position or "", self._incomplete_sagas)
         )
-        # Old releases only: they recorded the ends of the children that the cancel had stopped, which are dropped here.
         return [*without_cancelled_children(self._before_cancel), *later]
 
     @property

@@ -149,7 +149,7 @@ class StepRecords:
         forgotten, offered = set_aside_by(event)
         # A saga that is executed again uses new positions, so the records of its rolled-back round can stay.
         forgotten = [position for position in forgotten if not self._undos.is_rolled_back(position)]
-        removed = {position: self.records.pop(position, None) for position in (*forgotten, *(offered or ()))}
+        removed = {position: self.records.pop(position, None) for position in (*forgotten, *offered)}
         self._reusable |= {position: record for position, record in removed.items() if record is not None}
 
     def _kind_at(self, position: str, kind: str) -> str:

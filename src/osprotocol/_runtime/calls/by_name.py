@@ -13,8 +13,6 @@ name has a `PassedArgument`, which says where the digest of its value is:
     *args, or too many parts       in `PassedArgument.digest`
 
 *Parts* are the digests of single arguments and fields. An argument's *slot* is its index or its keyword.
-
-Old releases only: up to 0.3.0, records had no names, so `_NamedCall.guess_changes` tries the possible spellings.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -23,7 +21,8 @@ from itertools import takewhile
 from typing import Any, NamedTuple
 
 from osprotocol._definition.parameter_names import ParameterNames
-from osprotocol._runtime.calls.arguments import Arguments, is_argument_in, recorded_argument_count, scalar_part_digest
+from osprotocol._legacy.unnamed_arguments import guess_changes
+from osprotocol._runtime.calls.arguments import Arguments, is_argument_in, scalar_part_digest
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Fingerprint, PassedArgument
 from osprotocol._values.identity.content import canonical_json
@@ -118,14 +117,14 @@ def changed_names(
     happens only if it has no names. Several answers may fit such a record, and the answer with the fewest names outside
     `ignored`, the step's `ignore_changes`, is chosen.
     """
-    call = _NamedCall(parameters, parameters.bind(arguments.args, arguments.kwargs), parameters.bind(*arguments.data))
+    call = NamedCall(parameters, parameters.bind(arguments.args, arguments.kwargs), parameters.bind(*arguments.data))
     if recorded.details.names:
         return call.changed_since(recorded.fingerprint, recorded.details.names)
-    guesses = call.guess_changes(recorded.fingerprint, ignored)
+    guesses = guess_changes(call, recorded.fingerprint, ignored)
     return min(guesses, key=lambda names: (len(names.difference(ignored)), len(names)), default=None)
 
 
-class _NamedCall(NamedTuple):
+class NamedCall(NamedTuple):
     """The arguments of a call by parameter name.
 
     Attributes:
@@ -150,48 +149,11 @@ class _NamedCall(NamedTuple):
         """Return whether an argument equals the recorded one, which was passed as `passing` says and at `index`."""
         if recorded.parts and not passing.digest:
             slot = name if passing.is_keyword else str(index)
-            return bool(self._matches_slot(recorded, name, slot))
+            return bool(self.matches_slot(recorded, name, slot))
         # With neither parts nor a digest of its own, it was the only argument.
         digest = passing.digest or recorded.arguments
         return digest.startswith(argument_digests({name: self.data_by_name[name]})[name])
 
-    def _matches_slot(self, recorded: Fingerprint, name: str, slot: str) -> bool | None:
+    def matches_slot(self, recorded: Fingerprint, name: str, slot: str) -> bool | None:
         """Return whether the argument `name` equals the record's in a slot; None if that has no part of it there."""
         return is_argument_in(recorded, slot, self.value_by_name[name], self.data_by_name[name])
-
-    def guess_changes(self, recorded: Fingerprint, ignored: Collection[str]) -> Iterator[set[str]]:
-        """Old releases only: yield each set of changed arguments that would explain a record without names.
-
-        The guesses are that a deploy has added no argument, the ignored ones, all of them, or any single one. For
-        example, if ``pay("ann", 5)`` was recorded and the call is ``pay("ann", 5, note="x")``, leaving out ``note``
-        reproduces the record, so ``{"note"}`` is yielded. If no guess fits, the call counts as another call.
-        """
-        given, declared = self.value_by_name, self.parameters.declared
-        # None if the record has no parts, and so does not show the number of its arguments.
-        recorded_count = recorded_argument_count(recorded)
-        single_names = [{name} for name in declared if name in given]
-        for added in (set(), given.keys() & ignored, set(given), *single_names):
-            if recorded_count is None or recorded_count == len(given) - len(added):
-                yield from self._changes_besides(added, recorded)
-        # `extra` is the name of the function's ``**kwargs``.
-        has_one_parameter = len(declared) == 1 and self.parameters.var_keyword is None
-        # If the function takes only one argument, nothing else can have changed.
-        if recorded_count is None and has_one_parameter and declared == tuple(given):
-            yield set(given)
-
-    def _changes_besides(self, added: set[str], recorded: Fingerprint) -> Iterator[set[str]]:
-        """Assume that a deploy has `added` some arguments, and yield the changes under each spelling of the others."""
-        order = tuple(name for name in self.parameters.declared if name not in added)
-        older_arguments = {name: value for name, value in self.value_by_name.items() if name not in added}
-        has_parts = recorded_argument_count(recorded) is not None
-        # The signature before the deploy: the parameters in `order`, and no keyword-only ones, ``*args`` or
-        # ``**kwargs``.
-        for spelling in spellings(ParameterNames(order, (), "", None), older_arguments):
-            slots = {name: str(index) for index, name in enumerate(order[: len(spelling.args)])}
-            is_equal_by_name = {
-                name: self._matches_slot(recorded, name, slots.get(name, name)) for name in older_arguments
-            }
-            if spelling.differing(recorded) is None:
-                yield added
-            elif has_parts and None not in is_equal_by_name.values():
-                yield added | {name for name, is_equal in is_equal_by_name.items() if not is_equal}

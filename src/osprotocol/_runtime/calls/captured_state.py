@@ -13,8 +13,6 @@ holds it; see `scope.py`. A path is a linked list of keys, ``(parent's path, key
 If the walk misses what distinguishes two calls, a retry may give one call the other's result. So whatever it cannot
 read sets a flag, which can make the retry ask a person. If it includes something that changes by itself, such as a
 counter, the retry asks needlessly, or executes a call again that has moved to another position.
-
-Old releases only: `is_portable=False` and `groups_with_legacy_digest` serve to match the records of 0.2.0.
 """
 
 from contextlib import suppress
@@ -83,7 +81,7 @@ class CapturedState:
         scope: the variables that exist outside the workflow's runs.
         moved: the packages to treat as installed although they are not, or the reverse. `Identity.variants` uses this
             to compute what an earlier deploy has recorded.
-        is_portable: leave out what depends on the version of Python or of a library. Release 0.2.0 did not.
+        is_portable: leave out what depends on the version of Python or of a library.
 
     Attributes:
         text: the code of a lambda, or the topic of an adapter's step. A different text is a different step.
@@ -101,7 +99,7 @@ class CapturedState:
         mutable: the unnamed values whose content was read, and that someone could change.
         objects: the unnamed live objects.
         packages: the packages for which the facts depend on whether they are installed.
-        groups_with_legacy_digest: the names of the groups for which release 0.2.0 collected other facts.
+        version_dependent_groups: the names of the groups whose facts `is_portable` changes.
         library_dependent_groups: the names of the groups with facts that an upgrade of a library may change.
         lambda_code: the code of the step's own function, if that is a lambda.
         has_bytecode: whether a lambda was described by its bytecode, and not by its source.
@@ -125,7 +123,7 @@ class CapturedState:
         self.mutable: list[Any] = []
         self.objects: list[Any] = []
         self.packages: set[str] = set()
-        self.groups_with_legacy_digest: set[str] = set()
+        self.version_dependent_groups: set[str] = set()
         self.library_dependent_groups: set[str] = set()
         self.lambda_code: CodeType | None = None
         self.is_opaque = self.is_unknown = self.is_cut = self.has_bytecode = self.is_private_cut = False
@@ -165,8 +163,8 @@ class CapturedState:
             inner = CapturedState(self._scope, self._moved, is_portable=self._is_portable)
             inner.add(value, None)
             self.packages |= inner.packages
-            if inner.groups_with_legacy_digest:
-                self.groups_with_legacy_digest.add("state")
+            if inner.version_dependent_groups:
+                self.version_dependent_groups.add("state")
             facts = repr([inner.names, inner.held, inner.attributes])
             if run_id not in facts:
                 self.state.append((name, facts))
@@ -229,7 +227,7 @@ class CapturedState:
         The private attributes of such an object are mostly connections, caches and counters.
         """
         # The runtime adds a note to an exception that names its failed item. Leave that out, so that the exception
-        # keeps the digest that it had in release 0.5.0.
+        # has the same digest with and without it.
         attributes = remove_item_notes(attributes_of(instance))
         if not self._is_library_service(type(instance)):
             return attributes
@@ -250,8 +248,8 @@ class CapturedState:
         content = ContentReader(self._parts_left - 1, is_portable=self._is_portable)
         content_json = canonical_json(content.read(value, path))
         group.append((path, content_json))
-        if content.has_legacy_digest:
-            self.groups_with_legacy_digest |= {"kinds", self._group_name(group)}
+        if content.is_version_dependent:
+            self.version_dependent_groups |= {"kinds", self._group_name(group)}
         # An upgrade may change the fields of a framework's model.
         if isinstance(value, BaseModel) and self._scope.is_infrastructure(type(value).__module__):
             self.library_dependent_groups |= {"kinds", self._group_name(group)}
@@ -321,7 +319,7 @@ class CapturedState:
             self.library_dependent_groups.add(self._group_name(kinds))
         if self._is_portable and (portable := _portable_origin(origin, package)):
             origin, package = portable
-            self.groups_with_legacy_digest |= {self._group_name(kinds), "state"}
+            self.version_dependent_groups |= {self._group_name(kinds), "state"}
         kinds.append((path, origin))
         self.state.append((path, package))
         if isinstance(function, FunctionType):
@@ -336,7 +334,7 @@ class CapturedState:
         words, syntax = source or (bytecode_words(code), raw_bytecode(code))
         group.append((path, words))
         self.state.append((path, syntax))
-        self.groups_with_legacy_digest.add(self._group_name(group))
+        self.version_dependent_groups.add(self._group_name(group))
         self.has_bytecode |= source is None
         if path is None:
             self.lambda_code = code
@@ -349,12 +347,12 @@ class CapturedState:
         code = function.__code__
         # Our own functions are either wrappers, such as that of `@step`, or an adapter's step with a topic.
         if not is_user_code(code.co_filename):
-            portable_topic, legacy_topic = vars(function).get(TOPIC_ATTRIBUTE, ("", ""))
-            topic = portable_topic if self._is_portable else legacy_topic
+            portable_topic, raw_topic = vars(function).get(TOPIC_ATTRIBUTE, ("", ""))
+            topic = portable_topic if self._is_portable else raw_topic
             if topic:
                 self.text.append((path, topic))
-                if portable_topic != legacy_topic:
-                    self.groups_with_legacy_digest.add("text")
+                if portable_topic != raw_topic:
+                    self.version_dependent_groups.add("text")
                 self.is_opaque |= topic.startswith(TIMELESS_TOPIC_PREFIX)
             if hasattr(function, "__wrapped__"):
                 self._add_value(function.__wrapped__, path, group, depth)

@@ -17,7 +17,7 @@ The keys and the checksums are stored, so their formulas must not change.
 from collections import Counter
 from contextvars import ContextVar
 
-from osprotocol._legacy.old_journals import counts_generated_values, may_have_generated_values
+from osprotocol._legacy.generated_values import counts_generated_values, may_have_generated_values
 from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.replay.history import History
@@ -37,14 +37,13 @@ class GeneratedValues:
     `confirm`, and for a call that differs from a record, the matching asks `may_have_shifted`.
 
     Attributes:
-        are_counted: whether keys come from counters. Old releases only: False if a release up to 0.2.0 has executed the
-            run, whose keys are positions.
+        are_counted: whether keys come from counters, or else are positions (`_legacy/generated_values.py`).
         unconfirmed_checksums: the checksums of earlier attempts' calls that the retry has to match anew, until each is
             confirmed. While there is any, `recorded_value` also reuses a recorded time from another position.
         _confirmed_checksums: the checksums that are confirmed. The empty one, of code that has seen no value, always
             is. A checksum that no record has is in neither set.
         _default_checksum: the checksum to assume for a record without one; empty, since its code saw no generated
-            value. Old releases only: up to 0.2.0 none was recorded, so it may be `UNCERTAIN_GENERATED_VALUES`.
+            value. If keys are positions, it may be `UNCERTAIN_GENERATED_VALUES`.
         _counts: how many values each (branch, kind) has generated.
         _key_by_group: the key of each *group* (`ctx.gather`, `ctx.map`, `ctx.first` or `ctx.host`) that has generated a
             value, by its position.
@@ -128,14 +127,12 @@ class GeneratedValues:
 
     def confirm(self, position: str, recorded: Recorded) -> None:
         """Confirm the current task's checksum if a record that the task repeats at a position has the same one."""
-        # Old releases only: up to 0.2.0, values derived from positions, so the same position implies the same values.
-        is_old_record_in_place = (
-            not self.are_counted and not recorded.details.generated_values and recorded.position == position
-        )
+        # If keys are positions, the same position implies the same values.
+        has_same_keys = not self.are_counted and not recorded.details.generated_values and recorded.position == position
         if not self.unconfirmed_checksums:
             return
         current = _current_checksum()
-        if is_old_record_in_place or self._checksum_of(recorded) == current:
+        if has_same_keys or self._checksum_of(recorded) == current:
             self._confirmed_checksums.add(current)
             self.unconfirmed_checksums.discard(current)
 

@@ -24,7 +24,7 @@ from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, IdentityDigests, format_fingerprint
 from osprotocol._values.identity.content import ContentReader, canonical_json
-from osprotocol._values.identity.sets import ReorderedJson
+from osprotocol._values.identity.sets import unsorted_json_of
 from osprotocol._values.json import digest
 from osprotocol._values.serialization.provenance import digest_form
 from osprotocol._values.type_metadata import without_metadata
@@ -54,18 +54,9 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
         # `digest_form` is the same JSON, followed by the type metadata without the notes on provenance and secrets.
         # Cutting off the JSON leaves that metadata.
         metadata = digest_form(data)[len(without_metadata(data)) :]
-        values_digest = old_child_digest(data)
+        values_digest = arguments_digest((without_metadata(data).decode(),), {})
         types_digest = digest(metadata)[:ARGUMENTS_LENGTH] if metadata else ""
     return format_fingerprint(Fingerprint(values_digest, identity=IdentityDigests(types_digest), start_key=start_key))
-
-
-def old_child_digest(data: bytes) -> str:
-    """Return the digest of the input's JSON without type metadata.
-
-    This is not only for old records: `child_digest` uses it for the values, unless the parameters have sets. It is
-    *old* because the last versions of release 0.1 recorded nothing else.
-    """
-    return arguments_digest((without_metadata(data).decode(),), {})
 
 
 def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], data: bytes) -> bool:
@@ -77,8 +68,7 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
         workflow: the workflow that the code starts.
         data: the input that the code passes.
     """
-    # Old releases only: `ReorderedJson` is an input whose sets were sorted, which older records have unsorted.
-    if isinstance(data, ReorderedJson) and _matches_unsorted(recorded, stored, workflow, data.unsorted_json):
+    if (unsorted := unsorted_json_of(data)) is not data and _has_input(recorded, stored, workflow, unsorted):
         return True
     # An input that the current types cannot load counts as different.
     with suppress(InvalidValueError):
@@ -90,8 +80,8 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
         if portable_content and portable_content == _portable_content(workflow.parameters.load(*stored)):
             return True
         # Compare the two inputs as the current types load them. `as_written` makes 1 and 1.0 differ. `exactly` compares
-        # the type metadata too, which a record with an old digest (release 0.1) does not have.
-        exactly = not recorded.has_old_digest
+        # the type metadata too, which a record with a bare digest does not have.
+        exactly = not recorded.has_bare_digest
         return workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly)
     return False
 
@@ -103,21 +93,10 @@ def _portable_content(arguments: Any) -> tuple[bytes, list[str]] | None:
     """
     reader = ContentReader(is_portable=True)
     text = canonical_json(reader.read(arguments))
-    # The flag is set if `is_portable` has changed how some value was read. Its name comes from release 0.2.0, which
-    # read without that option, and so gave such a value another digest.
-    return (text, sorted(map(repr, reader.types))) if reader.has_legacy_digest else None
+    return (text, sorted(map(repr, reader.types))) if reader.is_version_dependent else None
 
 
-def _matches_unsorted(
-    recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], unsorted: bytes
-) -> bool:
-    """Old releases only: return whether a record has the input with unsorted sets, as releases up to 0.3.0 wrote it."""
-    # The three forms that a record may have, from the newest to the oldest.
-    digests = (
-        child_digest(workflow, unsorted),
-        old_child_digest(unsorted),
-        first_release.child_digest(without_metadata(unsorted)),
-    )
+def _has_input(recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], data: bytes) -> bool:
     recorded_digest = format_fingerprint(recorded.fingerprint._replace(start_key=None))
-    # `unsorted` is plain bytes, so `is_same_input` does not come back here.
-    return recorded_digest in digests or is_same_input(recorded, stored, workflow, unsorted)
+    digests = child_digest(workflow, data), *first_release.child_digests(data)
+    return recorded_digest in digests or is_same_input(recorded, stored, workflow, data)

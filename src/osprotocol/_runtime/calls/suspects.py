@@ -89,8 +89,8 @@ def _with_ignored_changes(caller: Caller, position: str, call: OperationCall) ->
     for record in chain(at_position, elsewhere):
         if record.may_have_effect and call.ignores_changes(record):
             return record
-    # Old releases only: a record without argument names may not show which arguments differ, and `changed` then returns
-    # None. At the same position, suspect that record.
+    # A record without argument names may not show which arguments differ, and `changed` then returns None.
+    # At the same position, suspect that record.
     unnamed = (record for record in at_position if record.details.names is None)
     return next((record for record in unnamed if call.changed(record) is None), None)
 

@@ -19,8 +19,8 @@ saga block or `ctx.host`. Here, the branch's *prefix* includes the last dot: ``3
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from osprotocol._legacy.old_journals import was_answer_skipped
-from osprotocol._lifecycle.formats import FIRST_FORMAT
+from osprotocol._legacy.hosts import was_answer_skipped
+from osprotocol._legacy.stops import marks_unread_answers
 from osprotocol._lifecycle.positions import group_of, groups_around, is_past, last_operation_by_branch, next_position
 from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED
 from osprotocol._runtime.calls.compare import Difference
@@ -55,7 +55,7 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
 
     These are the operations that have begun and have no recorded outcome, with three exceptions:
 
-    - Operations that the journal has left behind: the losers of races, and those that an old release skipped.
+    - Operations that the journal has left behind: the losers of races, and skipped answers.
     - Operations that a failure interrupted, if the *code version* is the same. The next attempt may take another path.
     - Steps that were running when an earlier pass stopped, if the *source* is the same.
 
@@ -164,8 +164,7 @@ def record_unread_answer(journal: Journal, position: str, stop: Callable[[Differ
     - If no earlier pass has continued after the request, an `UnreadAnswer` marker is written.
     - If one has, it received the answer, and changed code has given the race another winner. `stop` is called with the
       difference.
-    - But nothing happens in that case if the code version is the same, or the record is from a release up to 0.2.0
-      (`FIRST_FORMAT`).
+    - But nothing happens in that case if the code version is the same, or the earlier pass wrote no such markers.
 
     Raises:
         Unwind: `stop` was called.
@@ -176,7 +175,7 @@ def record_unread_answer(journal: Journal, position: str, stop: Callable[[Differ
     # No earlier pass has continued after the request, so none can be shown to have used the answer.
     if recorded is None or not history.has_passed(next_position(position)):
         journal.mark(position, UnreadAnswer())
-    elif recorded.format > FIRST_FORMAT and recorded.code != journal.claim.workflow.code:
+    elif marks_unread_answers(recorded) and recorded.code != journal.claim.workflow.code:
         stop(unclaimed_difference(recorded, "another branch ends before it gets the answer"))
         raise Unwind
 

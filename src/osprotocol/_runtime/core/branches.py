@@ -131,8 +131,7 @@ class BranchGroup:
         stops: whether the first failure of a branch will stop the group. This is an option, and not a state.
         is_race: the first outcome of any kind stops the group, and what the other branches wait for is withdrawn.
         is_stopped: the branches may start nothing new.
-        cleans_up: the group is stopped, and its branches may run their cleanup. It is false in the replay of a stop
-            that a release up to 0.2.0 recorded.
+        cleans_up: the group is stopped, and its branches may run their cleanup; see `_legacy/stops.py`.
         failure: the error that stopped the group, if one did.
         failing: the number of failures that are recorded, but not delivered to their branches yet.
         winner: the index of the branch that won the race with a result; None if no branch has, or an error ended it.
@@ -475,7 +474,7 @@ class Branch:
 
     @property
     def may_clean_up(self) -> bool:
-        """Whether the branch may clean up after a stop. This is false only in the replay of a release up to 0.2.0."""
+        """Whether the branch may clean up after a stop."""
         return all(group.cleans_up for group in self._groups() if group.is_stopped)
 
     @property

@@ -276,7 +276,6 @@ class Hosted:
             return False
         cancelled = (task for task in self.tasks if task.cancelling() and task not in attempt.scheduler.branches)
         unwinding = [task for task in cancelled if any(application_frames(task))]
-        # Old releases only: `lets_others_clean_up` is false for a cancel that a release up to 0.4.0 has recorded.
         if not unwinding or not attempt.cancellation.lets_others_clean_up():
             return False
         for task in unwinding:
@@ -336,7 +335,6 @@ class Hosted:
             self.attempt.cancellation.begin_cleanup(branch)
             self._cancel("its branch was stopped")
         elif self._wait is not None:
-            # Old releases only: a stop that a release up to 0.2.0 has recorded allows no cleanup.
             self.attempt.scheduler.throw(self._wait, BranchStopped())
 
     def _cancel(self, reason: str) -> None:

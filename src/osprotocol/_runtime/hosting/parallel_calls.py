@@ -22,7 +22,6 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
-from osprotocol._lifecycle.formats import FINISHED_WORK
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.start_barrier import SETTLE_ITERATIONS
@@ -317,6 +316,4 @@ def _is_cancelled_again(attempt: Attempt, hold: _Hold) -> bool:
 def _store_hold(attempt: Attempt, record: StoredCall, stored: _Hold, hold: _Hold) -> None:
     """Store a hold in the call's record, unless it equals the `stored` one or the run has left this worker."""
     if hold != stored and not attempt.claim.is_over:
-        # Workers up to 0.5.0 would cut off the steps that the error has waited for.
-        attempt.write_buffer.require_format(FINISHED_WORK)
         record.update(**{_HOLD_FIELD: hold._asdict()})

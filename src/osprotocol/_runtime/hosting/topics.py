@@ -95,8 +95,8 @@ def _subjects(content: Any) -> tuple[Subject, Subject]:
         legacy = [element.legacy if type(element) is Topic else element for element in content]
     reader = ContentReader(is_portable=True)
     subject = subject_of(portable, reader)
-    # `has_legacy_digest` says that the reader has met a value whose two forms differ.
-    may_differ = reader.has_legacy_digest or legacy is not portable
+    # `is_version_dependent` says that the reader has met a value whose two forms differ.
+    may_differ = reader.is_version_dependent or legacy is not portable
     legacy_subject = subject_of(legacy) if may_differ else subject
     return subject, legacy_subject
 

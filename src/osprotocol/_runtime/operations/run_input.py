@@ -51,8 +51,7 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
     parameters, arguments, data, unknown_fields = load_or_stop(
         attempt, INPUT_KEY, "input of the run", partial(_read_input, attempt), stored
     )
-    # `has_records`: some parameter's type has named fields, as a dataclass or a model does. Runs that release 0.1
-    # started are exempt from these checks.
+    # `has_records`: some parameter's type has named fields, as a dataclass or a model does.
     if parameters.has_records and not state.is_from_first_release:
         # Only an input that was written with a declared type can be compared with the current type. For any other
         # input, the check of unknown fields below is enough.

@@ -26,6 +26,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from copy import copy
 
 from osprotocol._lifecycle import saga_records
+from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.positions import downstream_of, host_of, is_past, last_operation_by_branch
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.interruptions import Crash
@@ -110,7 +111,7 @@ class History:
         interruption_event_number: the number of the newest event with which a cancel or the run's timeout reached this
             attempt; 0 if neither has. It is unrelated to the `interrupted` steps.
         was_idle: whether the code had seen all outcomes when the run was last parked, and none has been added since.
-        has_old_claim: whether a release up to 0.2.0 has executed this chapter.
+        oldest_claim_format: the lowest journal format among the workers that have executed this chapter.
         accepts: the differences between the code and the journal that people have accepted.
         cancel: when the code received the cancel, if it has.
         counts: the number of events of each type.
@@ -133,7 +134,7 @@ class History:
     mismatched_codes: frozenset[str] = frozenset()
     interruption_event_number = 0
     was_idle = False
-    has_old_claim = False
+    oldest_claim_format = NEWEST_FORMAT
     accepts = Accepts()
     cancel = DeliveredCancel()
     timer_shifts = TimerShifts()
@@ -320,7 +321,7 @@ class History:
             has_counted_position = not host_of(position)
             if step.digest:
                 is_admitted = is_edited or has_counted_position
-            else:  # Old releases only: up to 0.3.0, just the step's name was recorded.
+            else:  # Only the step's name is known.
                 is_admitted = is_edited and has_counted_position
             if is_admitted:
                 self.recorded[position] = step
@@ -347,16 +348,14 @@ class History:
         if record is not None and record.kind == "step":
             self.displaced.setdefault(position, record)
 
-    def set_aside(self, forgotten: Sequence[str], offered: Sequence[str] | None) -> None:
+    def set_aside(self, forgotten: Sequence[str], offered: Sequence[str], *, keeps_answers: bool = False) -> None:
         """Remove operations from their positions. The lists come from a `RetryPlan`, or from `reapproval.py`.
 
         Args:
             forgotten: the positions of the operations that are executed again. For a saga, all its records are dropped.
-            offered: the positions of the operations whose outcomes may be reused. Old releases only: None means that
-                0.1 recorded the retry; it had no such list, and reused the answers among the `forgotten` operations.
+            offered: the positions of the operations whose outcomes may be reused.
+            keeps_answers: the answered requests among the `forgotten` operations stay reusable.
         """
-        is_from_0_1 = offered is None
-        offered = offered or ()
         # Drop the interrupted steps that came after a forgotten operation, since the retry may take another path.
         if self.interrupted:
             for position in downstream_of(self.interrupted, forgotten):
@@ -370,7 +369,7 @@ class History:
             if position in self.late:
                 self.reusable.add(self.late.pop(position))
         for position in forgotten:
-            self._forget(position, keeps_answer=is_from_0_1)
+            self._forget(position, keeps_answer=keeps_answers)
         for position in offered:
             self._offer(position)
         self.order = [position for position in self.order if position == CANCEL or position in self.recorded]
@@ -449,7 +448,7 @@ class History:
         """Remove the record at `position`, so that its operation is executed again.
 
         A step moves to `undone`, and a child run that has started becomes reusable without its outcome. With
-        `keeps_answer`, an answered request stays reusable, as in release 0.1. Any other record is dropped.
+        `keeps_answer`, an answered request stays reusable. Any other record is dropped.
         """
         # This marker says that the code never received the answer at the position, which is void with the record.
         self.markers.remove(position, UnreadAnswer())

@@ -15,23 +15,14 @@ workflow's code by its declared version, if it has one, and a digest of its sour
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from osprotocol._definition.source_version import version_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import downstream_of, groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._values.json import decode, encode
-from osprotocol.errors import _consequences
 from osprotocol.protocol.events import STEPS_RUNNING
-from osprotocol.workflow import Workflow
-
-EXCUSED_CRASH_WARNING = (
-    "a worker of an earlier release was lost, and the workflow's code or an installed package has changed since; "
-    f"the run continues, but {_consequences.ACCEPT_AFTER_CRASH}"
-)
-"""The warning that a run logs when it continues after a crash that `Crash.is_excused`."""
 
 
 class RunningCall(NamedTuple):
@@ -40,9 +31,9 @@ class RunningCall(NamedTuple):
     Attributes:
         position: the position of the step.
         name: the name of the step.
-        digest: the stored digest of the call, with its details; None for releases up to 0.3.0.
+        digest: the stored digest of the call, with its details; None if only the name is known.
         key: the idempotency key; None if it derives from the position.
-        source_version: the version of the source code that made the call.
+        source_version: the version of the source code that made the call; None for that of the event's writer.
     """
 
     position: str
@@ -58,20 +49,11 @@ def running_steps_digest(calls: Iterable[RunningCall]) -> str:
 
 
 def running_steps_in(event: Event, code: str | None) -> Iterator[Recorded]:
-    """Yield a record for each step in a ``steps.running`` event, which the code version `code` has written.
-
-    Old releases only: those up to 0.3.0 wrote no digest, so their records have only a position and a name.
-    """
-    calls = map(RunningCall._make, decode(event.digest or "[]"))
-    # In the event's value, the field "key" has the position.
-    calls_by_name_only = (
-        RunningCall(step["key"], step["name"], digest=None, key=None, source_version=code)
-        for step in decode(event.value)["steps"]
-    )
-    for call in calls if event.digest else calls_by_name_only:
+    """Yield a record for each step in a ``steps.running`` event, which the code version `code` has written."""
+    for call in map(RunningCall._make, decode(event.digest)):
         # The step has no start event of its own, so a copy of the shared event stands in.
         begun = event._replace(position=call.position, name=call.name, digest=None, value=None)
-        yield Recorded("step", call.name, call.digest, code, call.source_version, begun=begun, key=call.key)
+        yield Recorded("step", call.name, call.digest, code, call.source_version or code, begun=begun, key=call.key)
 
 
 class Crash(NamedTuple):
@@ -87,28 +69,13 @@ class Crash(NamedTuple):
         ended_waits: the positions of the waits (sleeps, requests and child runs) that had ended by the time of the
             crash. The code may have continued from them, because a step does not wait until such an end is recorded.
         patched_positions: the positions from which a patch has kept the run on its old code since the crash.
-        lenient_source_versions: old releases only, and otherwise empty. The `source_versions` for `is_excused`: that of
-            a claim by a release up to 0.3.0, which never asked after a crash, and any that a person has accepted for a
-            worker of 0.4.0.
+        formats: for each of `source_versions`, the journal format of the worker that recorded it.
     """
 
     source_versions: list[str | None]
     ended_waits: frozenset[str]
     patched_positions: set[str]
-    lenient_source_versions: list[str]
-
-    def is_excused(self, workflow: Workflow[..., Any]) -> bool:
-        """Return whether an upgrade of packages may be the only difference between `workflow` and the crashed code.
-
-        Old releases only: those up to 0.4.0 included the packages installed under the workflow's folder in its source
-        version. So if the workflow imports such packages, and declares the same version as one of the
-        `lenient_source_versions` (or neither declares one), another digest does not prove an edit. The run then
-        continues with the warning `EXCUSED_CRASH_WARNING`. If there was an edit after all, the interrupted step may run
-        again with another idempotency key.
-        """
-        # This maps the source versions of those releases to today's. It is empty unless such packages make them differ.
-        has_packages_in_folder = bool(workflow._source_version_by_former)
-        return has_packages_in_folder and (workflow.version or None) in map(version_in, self.lenient_source_versions)
+    formats: list[int]
 
     def is_patched(self, position: str) -> bool:
         """Return whether a patch at `position`, around it or before it has kept the run on its old code."""
@@ -117,13 +84,18 @@ class Crash(NamedTuple):
 
 
 def crash_at(
-    event: Event, source_version: str | None, recorded: Mapping[str, Recorded], answered: Mapping[str, Event]
+    event: Event,
+    source_version: str | None,
+    format: int,
+    recorded: Mapping[str, Recorded],
+    answered: Mapping[str, Event],
 ) -> Crash:
     """Return the crash that an event reports.
 
     Args:
         event: the event that says that the claim was lost.
         source_version: the source version of that claim.
+        format: the journal format of that claim.
         recorded: the operations that were recorded before the event, by position.
         answered: the events that had closed requests or ended child runs by then, by position.
     """
@@ -137,7 +109,7 @@ def crash_at(
         if record.kind == "sleep" and decode(record.last.value)["until"] <= event.at
     }
     ended_waits = frozenset(elapsed_sleeps | (waits.keys() & answered.keys()))
-    return Crash([source_version], ended_waits, patched_positions=set(), lenient_source_versions=[])
+    return Crash([source_version], ended_waits, patched_positions=set(), formats=[format])
 
 
 def entries_for_retry(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:

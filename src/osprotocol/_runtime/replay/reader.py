@@ -16,11 +16,12 @@ gets it. `history.py` defines the pools and the other attributes.
 - An *accept* is a person's answer that lets a record count for a call that differs from it.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 
+from osprotocol._legacy.events import CurrentByFormer, upcast
 from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.chapters import CONTINUED
-from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STOPPED_WORK
+from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT
 from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.state import Event
 from osprotocol._lifecycle.step_limits import STEP_QUEUED
@@ -70,7 +71,7 @@ def read_journal(events: Sequence[Event]) -> History:
         CorruptDatabaseError: a record has an invalid position, or a retry does not say what it forgets.
     """
     history = History()
-    JournalReader(history, source_version_by_former={}).read(events)
+    JournalReader(history, current_by_former={}).read(events)
     return history
 
 
@@ -79,13 +80,12 @@ class JournalReader:
 
     Args:
         history: the history to fill.
-        source_version_by_former: for old releases only. It maps the source version that releases up to 0.4.0 recorded
-            for the reading worker's code to the one that this release computes. It may be empty.
+        current_by_former: is passed to `upcast`.
     """
 
-    def __init__(self, history: History, source_version_by_former: Mapping[str | None, str]) -> None:
+    def __init__(self, history: History, current_by_former: CurrentByFormer) -> None:
         self._history = history
-        self._source_version_by_former = source_version_by_former
+        self._current_by_former = current_by_former
         # These four describe the newest claim. Each record gets a copy; see the attributes of `Recorded`.
         self._code: str | None = None
         self._source_version: str | None = None
@@ -98,13 +98,9 @@ class JournalReader:
     def read(self, events: Sequence[Event]) -> None:
         """Add the next events to the history. This may be called repeatedly, and raises as `read_journal` does."""
         self._history.counts.add(events)
-        for event in events:
+        for event in upcast(events, self._current_by_former):
             if (read_event := _HANDLER_BY_EVENT_TYPE.get(event.type)) is not None:
                 read_event(self, event)
-
-    def _current_version_of(self, source_version: str | None) -> str | None:
-        """Return a recorded code or source version in its current form, if it denotes the reading worker's code."""
-        return self._source_version_by_former.get(source_version, source_version)
 
     # ------------------------------------------------------ claims and attempts
 
@@ -126,13 +122,9 @@ class JournalReader:
         self._code = claim.get("code")
         # "edition" is the stored name of the source version.
         self._source_version = claim.get("edition", self._code)
-        if self._source_version in self._source_version_by_former:
-            self._code = self._current_version_of(self._code)
-            self._source_version = self._current_version_of(self._source_version)
         self._attempt = claim.get("attempt", 1)
-        self._format = claim.get("format", FIRST_FORMAT)
-        if self._format == FIRST_FORMAT:
-            self._history.has_old_claim = True
+        self._format = claim["format"]
+        self._history.oldest_claim_format = min(self._history.oldest_claim_format, self._format)
 
     def _parked(self, event: Event) -> None:
         """Note whether the parked code had seen all outcomes, and add a crash if the claim was lost."""
@@ -150,22 +142,18 @@ class JournalReader:
         if not self._source_version:
             return  # The crashed code is unknown, so a change of code cannot be detected.
         history = self._history
-        crash = crash_at(event, self._source_version, history.recorded, history.answered)
-        # Old releases only: a crash of one of their workers is judged more leniently; see `Crash` in
-        # `interruptions.py`.
-        if self._format < SAFE_RECOVERY:
-            crash.lenient_source_versions.append(self._source_version)
-        history.crashes += (crash,)
+        history.crashes += (crash_at(event, self._source_version, self._format, history.recorded, history.answered),)
 
     def _set_aside(self, event: Event) -> None:
         """Apply the event of a retry or fork, which takes records from their positions and begins a new attempt."""
         history = self._history
         forgotten, offered = set_aside_by(event)
-        code_of_source = self._current_version_of(decode(event.value).get("code"))
+        fields = decode(event.value)
+        code_of_source = fields.get("code")
         if code_of_source is not None:  # The records were inherited, and this code wrote them in the source run.
-            for record in filter(None, map(history.recorded.get, (*forgotten, *(offered or ())))):
+            for record in filter(None, map(history.recorded.get, (*forgotten, *offered))):
                 record.code = record.source_version = code_of_source
-        history.set_aside(forgotten, offered)
+        history.set_aside(forgotten, offered, keeps_answers="keepsAnswers" in fields)
         history.retry_event_number = event.number
         history.interruption_event_number = 0
         history.was_idle = False
@@ -339,7 +327,7 @@ class JournalReader:
         """Add the running steps that have no record to `History.interrupted`."""
         history = self._history
         if event.name is not None:  # An inherited crash has its source version as the event's name.
-            history.crashes += (crash_at(event, self._current_version_of(event.name), recorded={}, answered={}),)
+            history.crashes += (crash_at(event, event.name, NEWEST_FORMAT, recorded={}, answered={}),)
         for step in running_steps_in(event, self._code):
             # An entry that has only a name must not replace an earlier entry, which may have a digest.
             adds_information = step.digest or step.position not in history.interrupted
@@ -347,7 +335,6 @@ class JournalReader:
                 self._end_interruption(step.position, step.name)
                 history.interrupted[step.position] = step
                 step.format = self._format
-                step.source_version = self._current_version_of(step.source_version)
 
     def _end_interruption(self, position: str, name: str | None) -> None:
         """Remove the interrupted step at `position`, because the operation `name` has been recorded there.
@@ -423,10 +410,8 @@ class JournalReader:
     def _accept_crashes(self, source_version: str | None) -> None:
         """Let the code with this source version continue after all crashes so far."""
         for crash in self._history.crashes:
-            crash.source_versions.append(self._current_version_of(source_version))
-            # Old releases only: `_format` is that of the worker that asked the person.
-            if source_version and self._format < STOPPED_WORK:
-                crash.lenient_source_versions.append(source_version)
+            crash.source_versions.append(source_version)
+            crash.formats.append(self._format)
 
     # -------------------------------------------------------------- other facts
 
@@ -502,8 +487,6 @@ def _late_step(event: Event, code: str | None) -> Recorded | None:
     text = event.value or ""
     value = placeholder_in(text) if has_large_value(text) else encode(fields["result"])
     step = Recorded("step", event.name, fields.get("digest") or None, code)
-    # Old releases only: up to 0.4.0, "finished" is missing, and the results of steps that gave up early were stored
-    # too.
     step.is_unverified = not fields.get("finished")
     step.completed = event._replace(
         type="step.completed",

@@ -12,7 +12,7 @@ A step that did not end normally may be:
 - *Withdrawn*: it has failed because its caller, such as code in a `ctx.host`, stopped waiting. So can a child run.
 
 A *late result* is one that a step returned after the run had stopped waiting. The *parts* of a fingerprint are short
-digests of the pieces of the arguments. An *old digest*, as release 0.1 wrote it, covers only the JSON of the arguments.
+digests of the pieces of the arguments. A *bare digest* covers only the JSON of the arguments, as for a `PlainTaskCall`.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
@@ -32,13 +32,11 @@ from osprotocol._runtime.stored.fingerprints import (
     with_details,
 )
 from osprotocol._values.json import decode
-from osprotocol.errors import CorruptDatabaseError, StepCrashedError, StepTimedOutError
+from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_RUNNING
 
 CUT_OFF = "cutOff"
 """The field of a step's failure that says whether the last try was cut off."""
-_CUT_OFF_CODES = (StepTimedOutError.code, StepCrashedError.code)
-"""The error codes that mean "cut off" in the records of releases up to 0.4.0, which lack that field."""
 _MAX_PROMPT_CHARACTERS = 80
 """How much of a request's prompt its description quotes."""
 _EMPTY_SET: frozenset[Any] = frozenset()
@@ -51,8 +49,8 @@ _SAGA_DESCRIPTION_BY_TYPE = {
     saga_records.ROLLING_BACK: "the rollback of a saga",
     saga_records.ROLLED_BACK: "the end of a saga's rollback",
 }
-_OLD_DIGEST_SIZE = -1
-"""Stands for the length of `Fingerprint.parts` in a fingerprint without an identity, as up to late 0.1."""
+_BARE_DIGEST_SIZE = -1
+"""Stands for the length of `Fingerprint.parts` in a bare digest."""
 
 
 class _By(IntEnum):
@@ -105,8 +103,7 @@ class Recorded:
         attempt: the number of the attempt that produced the outcome; 0 if another run produced it.
         borrowed: the record of a call with other arguments, whose outcome a person has accepted for this call in a
             retry.
-        is_unverified: whether this is a late result from a release up to 0.4.0. Those releases also stored the result
-            of a step that gave up early, so the work may be incomplete.
+        is_unverified: whether this is a late result that does not say that its step has finished the work.
     """
 
     __slots__ = (
@@ -238,11 +235,8 @@ class Recorded:
         return self.kind in _CALL_KINDS
 
     @property
-    def has_old_digest(self) -> bool:
-        """Whether the digest of a step or child run covers only the JSON of its arguments.
-
-        That is so in the records of releases up to late 0.1, and in those of a `PlainTaskCall`.
-        """
+    def has_bare_digest(self) -> bool:
+        """Whether the digest of a step or child run covers only the JSON of its arguments."""
         return self.fingerprint.identity is None
 
     @property
@@ -297,12 +291,7 @@ class Recorded:
         """Whether this is an at-most-once step that failed by being cut off, and so may have had its effect."""
         failure = self.failure if self.kind == "step" else None
         # The record does not say "at most once", but the failure of such a step is terminal once the step has begun.
-        if failure is None or not failure.get("terminal"):
-            return False
-        if CUT_OFF in failure:
-            return bool(failure[CUT_OFF])
-        # Old releases only: up to 0.4.0 the field is missing, so such records are judged by the error.
-        return self.was_withdrawn or failure.get("code") in _CUT_OFF_CODES
+        return failure is not None and bool(failure.get("terminal") and failure.get(CUT_OFF))
 
     @property
     def was_withdrawn_in_doubt(self) -> bool:
@@ -313,14 +302,6 @@ class Recorded:
         """Turn the failure of a cut-off step into a start without an outcome, so that a person is asked."""
         self.begun = self.last._replace(type="step.started", value=None)
         self.completed = None
-
-    @property
-    def reuse_warning(self) -> str:
-        """Old releases only: the warning that a retry logs when it keeps a result that `is_unverified`."""
-        return (
-            f"{self.description} returned after its timeout or cancel under osprotocol 0.4.0 or earlier, and this "
-            f"retry keeps that result; if the step stops early when `cancelled` is set, check that its work is complete"
-        )
 
     @property
     def is_tentative(self) -> bool:
@@ -436,9 +417,9 @@ class ReusableRecords:
             del self._index[key][id(recorded)]
 
     @property
-    def has_old_steps(self) -> bool:
-        """Whether a step in the pool may have the digest of an earlier release; see `Recorded.has_old_digest`."""
-        return _OLD_DIGEST_SIZE in self._part_sizes
+    def has_bare_digests(self) -> bool:
+        """Whether a step in the pool may have a bare digest."""
+        return _BARE_DIGEST_SIZE in self._part_sizes
 
     def _lookup(self, *key: Hashable) -> Iterable[Recorded]:
         """Return a live view of the records under one index key of `_index_keys_of`."""
@@ -529,7 +510,7 @@ class ReusableRecords:
     def _equal_records(self, kind: str, name: str | None, digest: str | None) -> dict[int, Recorded]:
         """Return the records with this digest, by ``id()``.
 
-        If a step or child run has none, fall back to the records that have an old digest of the same arguments.
+        If a step or child run has none, fall back to the records that have a bare digest of the same arguments.
         """
         equal = self._index.get((_By.DIGEST, kind, name, digest), {})
         if equal or kind not in _CALL_KINDS:
@@ -537,17 +518,17 @@ class ReusableRecords:
         arguments_digest = parse_fingerprint(digest or "").arguments
         if kind == "step":
             same_arguments = self.with_arguments(name or "", arguments_digest)
-        else:  # The old digest of a child run is nothing but the digest of its arguments.
+        else:  # The bare digest of a child run is nothing but the digest of its arguments.
             same_arguments = self._lookup(_By.DIGEST, kind, name, arguments_digest)
-        return {id(record): record for record in same_arguments if record.has_old_digest}
+        return {id(record): record for record in same_arguments if record.has_bare_digest}
 
 
 def _parts_size_of(fingerprint: Fingerprint) -> int:
-    """Return the length of a fingerprint's parts, or `_OLD_DIGEST_SIZE` for an old digest.
+    """Return the length of a fingerprint's parts, or `_BARE_DIGEST_SIZE` for a bare digest.
 
     The length is proportional to the number of parts.
     """
-    return _OLD_DIGEST_SIZE if fingerprint.identity is None else len(fingerprint.parts)
+    return _BARE_DIGEST_SIZE if fingerprint.identity is None else len(fingerprint.parts)
 
 
 def _index_keys_of(recorded: Recorded) -> list[_IndexKey]:

@@ -194,7 +194,6 @@ def _reason_in(events: Sequence[Event], call: _ExecutedCall) -> str | None:
         if event.type == ROLLING_BACK and call.position.startswith(f"{group_of(event.position or '')}."):
             return "its saga has rolled back since"
         if (event.type, event.position) == ("step.completed", call.position):
-            # Old releases only: their workers complete a step without deleting its checkpoint.
             return "it has completed since"
     if _may_hide_cleanup(events, call):
         return "the code that followed was cut off, and may have undone its work"

@@ -12,10 +12,7 @@ from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError
 
 POSTPONED = "step.postponed"
-"""Follows the start event of a step that did not begin after all, so that a later pass may simply execute it.
-
-Workers of older releases ignore the event. They take the step for interrupted, and ask a person.
-"""
+"""Follows the start event of a step that did not begin after all, so that a later pass may simply execute it."""
 START_EVENTS = frozenset(
     ("step.started", POSTPONED, "step.retrying", "sleep.started", "request.opened", "request.reused", "child.started")
 )
@@ -70,13 +67,11 @@ FAILED_RUN_FIELD = "failedIn"
 run."""
 
 
-def set_aside_by(event: Event) -> tuple[list[str], list[str] | None]:
+def set_aside_by(event: Event) -> tuple[list[str], list[str]]:
     """Return the positions that the event of a retry or fork lists as forgotten, and those it lists as offered.
 
     Both lose their positions. *Forgotten* operations are executed again, and the outcomes of *offered* ones may be
     reused by the same call at any position.
-
-    Old releases only: the second list is None for an event of 0.1, which reused only people's answers.
 
     Raises:
         CorruptDatabaseError: the first list is missing, or either is not a list of strings.
@@ -85,7 +80,7 @@ def set_aside_by(event: Event) -> tuple[list[str], list[str] | None]:
     has_forgotten = isinstance(fields, dict) and _is_list_of_texts(fields.get("forgotten"))
     if not has_forgotten or not _is_list_of_texts(fields.get("offered", [])):
         raise CorruptDatabaseError("journal", f"record {event.number} has no list of forgotten records")
-    return fields["forgotten"], fields.get("offered")
+    return fields["forgotten"], fields.get("offered", [])
 
 
 def _is_list_of_texts(value: object) -> bool:

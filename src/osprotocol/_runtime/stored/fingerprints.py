@@ -61,8 +61,8 @@ class IdentityFlags(NamedTuple):
             iterator. Equal digests then never prove the same call.
         is_cut: the inspection stopped early, so the digests depend on where it stopped.
         has_iterators: the call receives an iterator, directly or through an object or a closure.
-        is_portable: for comparisons with old records only. Release 0.2.0 may have given this call other digests, which
-            depended on the versions of Python and of libraries; these digests do not.
+        is_portable: the call has values whose raw form depends on the versions of Python or of libraries, and these
+            digests do not.
     """
 
     is_opaque: bool = False
@@ -111,10 +111,9 @@ class Fingerprint(NamedTuple):
         arguments: the digest of all arguments; for a request, the digest of what people read.
         parts: a short digest of each *part* of the arguments, meaning one argument or one field, if there are several.
             It shows which part has changed. Read it with `unpack_parts`. This is unrelated to a step's streamed parts.
-        identity: the digests of what the arguments' JSON omits. It is None for a request, for a task's call that is
-            described by its data alone (`PlainTaskCall`), and in the records of release 0.1.
-        rules: the digest of a request's options, such as its approvers. It is empty in release 0.1, where `arguments`
-            covers them too.
+        identity: the digests of what the arguments' JSON omits. It is None for a request, and for a call that is
+            described by its data alone, such as a `PlainTaskCall`.
+        rules: the digest of a request's options, such as its approvers. If it is empty, `arguments` covers them.
         start_key: the digest of the idempotency key of a `ctx.start`, or empty if it has no key; None for other calls.
     """
 
@@ -172,8 +171,8 @@ class CallDetails(NamedTuple):
     """How a call was made. Two records with different details may still belong to the same call.
 
     Attributes:
-        names: how each argument was passed, by name and in order. None if a step had no arguments, or a release up to
-            0.3.0 wrote the record.
+        names: how each argument was passed, by name and in order. None if a step had no arguments, or the record
+            does not name them.
         identical_calls: in a `ctx.host`, the entry for this call. The record also carries the entries of operations
             that have no record: the groups around the call, and what its task called before, such as `ctx.uuid()`.
         lost_race: whether the call ended after another branch had won.

@@ -45,8 +45,7 @@ class FinishingStep:
 class ResolvedClauses:
     """A branch was stopped here, and its ``except`` clauses count by the classes that their names resolve to.
 
-    Releases up to 0.5.0 went by the spelling of the names. The marker is stored only where that makes a difference
-    (`core/groups.py`).
+    The marker is stored only where the spelling of the names would give another result (`_legacy/stops.py`).
     """
 
     name: ClassVar[str] = "osprotocol resolved"
@@ -56,7 +55,7 @@ class ResolvedClauses:
 class CountedGeneratedValues:
     """The run's generated values, such as those of `ctx.uuid()`, derive from a counter.
 
-    Up to 0.2.0 they derived from their positions (`compat/old_journals.py`). The stored name calls them "draws".
+    Without it, see `_legacy/generated_values.py`. The stored name calls them "draws".
     """
 
     name: ClassVar[str] = "osprotocol draws"

@@ -3,7 +3,7 @@
 The digest of a step's arguments must survive an upgrade of pandas, although versions differ in how they store the same
 data: in the dtype of strings, the marker of a missing value, or the unit of times. `ContentReader` in `content.py`
 calls `portable_parts` when its `is_portable` is set. Otherwise, or if the result is None, it uses the form of
-`array_content.py`, which release 0.2.0 used.
+`array_content.py`.
 
 The *parts* of an array are a list of whatever identifies it, such as its shape, labels and cells. They are only hashed,
 and never read back. A part may itself be an array, such as a frame's index, which then comes back here. Journals have

@@ -250,7 +250,7 @@ class _ColumnReader:
         value_by_address = dict(zip(addresses, values, strict=True))
         content_by_address = {address: reader.read(value) for address, value in value_by_address.items()}
         # The result for such a value depends on `is_portable`, which this class does not know.
-        if reader.has_legacy_digest:
+        if reader.is_version_dependent:
             raise NotColumnarError
         # The value of an enum member can have parts of its own, whose facts would need their real paths.
         if len(reader.types) != len(content_by_address) or reader.keys or reader.live:

@@ -4,8 +4,7 @@ Without this, equal inputs would have different JSON and digests. Our own loops 
 formatting iterate over sets themselves, so `with_sorted_sets` hands them *stand-ins*: instances of set subclasses that
 iterate in sorted order.
 
-Old releases only: releases up to 0.3.0 did not sort. To recognize the runs that they started, `call_without_sorting`
-and everything below it reproduce the JSON that those releases would have written.
+`call_without_sorting` and everything below it serve `_legacy/unsorted_sets.py`.
 
 A *record* is a model, a dataclass or the like, and the *parts* of a value are its items or fields.
 """
@@ -133,19 +132,19 @@ def is_stand_in(cls: type) -> bool:
 
 
 def call_without_sorting[T](function: Callable[..., T], *arguments: Any) -> T:
-    """Old releases only: call a function with sorting turned off, so that it writes sets as 0.3.0 did."""
+    """Call a function with sorting turned off."""
     context = copy_context()
     context.run(_is_sorting.set, False)
     return context.run(function, *arguments)
 
 
 class ReorderedJson(bytes):
-    """Old releases only: the JSON of an input whose sets were put in a different order by sorting.
+    """The JSON of an input whose sets were put in a different order by sorting.
 
     `Codec.dump` returns it in the place of plain bytes, and `unsorted_json_of` reads the attribute.
 
     Attributes:
-        unsorted_json: the JSON without sorting, which a run or digest from a release up to 0.3.0 may have.
+        unsorted_json: the JSON without sorting.
     """
 
     unsorted_json: bytes
@@ -170,5 +169,5 @@ def with_unsorted_json(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], va
 
 
 def unsorted_json_of(data: bytes) -> bytes:
-    """Return an input's JSON as releases up to 0.3.0 would write it in this process."""
+    """Return an input's JSON with its sets in this process's own order."""
     return data.unsorted_json if isinstance(data, ReorderedJson) else data

@@ -374,7 +374,7 @@ class Codec[T]:
         if losses and report is not None:
             report(self.what, losses)
         if self._is_input and self._can_write_unsorted(classes):
-            # Old releases only: up to 0.3.0, sets were not sorted. Attach that JSON too, which a stored run may have.
+            # Attach the unsorted JSON too, which a stored run may have.
             data = with_unsorted_json(data, self.dump, value)
         return StableDump((data, checked.loaded)) if checked.is_stable else (data, checked.loaded)
 

@@ -98,7 +98,7 @@ def provenance_of(text: str | bytes) -> Provenance:
 def digest_form(data: bytes) -> bytes:
     """Return a stored value in the form that digests cover.
 
-    Release 0.3.0 wrote neither a provenance nor the locations of secrets, and digests must stay the same. Both are
+    Digests cover neither the provenance nor the locations of secrets. Both are
     therefore removed, except for a layout that decides which class is read.
     """
     notes = notes_in(data) if metadata_of(data) else {}

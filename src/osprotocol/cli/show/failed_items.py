@@ -81,7 +81,7 @@ def _item_label(step: StepRecord, *, is_repeated: bool) -> str:
     """
     if step.error is not None and (items := items_in(step.error.details)):
         return items[0]
-    # A plain loop stores no label, and neither did fan-outs in releases up to 0.5.0.
+    # A plain loop stores no label.
     if not (is_repeated and step.arguments):
         return ""
     return f"step {step.key}: {arguments_text(step.arguments)}"

@@ -16,7 +16,7 @@ from osprotocol._client.responder import call_of
 from osprotocol._foundation import limits
 from osprotocol._values.json import digest, encode
 from osprotocol._values.notes_field import with_notes
-from osprotocol._values.type_metadata import metadata_of, without_metadata
+from osprotocol._values.type_metadata import without_metadata
 from osprotocol.protocol._wire import TypeNotes, Wire
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -76,8 +76,7 @@ async def get_state(
 ) -> Response:
     """Read what a run has published."""
     state = await server_state.engine.state(run_id)
-    # The stored JSON is sent without parsing. Its type metadata, which is whitespace, moves to the end of the body.
-    body = b'{"state":%b}%b' % (without_metadata(state), metadata_of(state).encode())
+    body = b'{"state":%b}' % without_metadata(state)  # The stored JSON is sent without parsing.
     return reply(with_notes(body, {"/state": state}))
 
 

@@ -135,13 +135,12 @@ async def get_request(request_id: str, state: RequestState, principal: Reader) -
     """Get a request. The first characters of its id are enough if they are unique."""
     # `whole` loads a large value in place of its preview.
     request = await state.engine.whole(await state.engine.find_request(request_id))
-    # `_gate_type_metadata` is the type metadata of an approval's payload or an input's answer. If there is any, it is
-    # sent both as trailing whitespace and in the field "notes".
+    # `_gate_type_metadata` is the type metadata of an approval's payload or an input's answer.
     if not request._gate_type_metadata:
         return reply(request)
     field = "payload" if request.kind == "approval" else "answer"
     value = encode(getattr(request, field)) + request._gate_type_metadata
-    return reply(with_notes(json_of(request) + request._gate_type_metadata.encode(), {f"/{field}": value}))
+    return reply(with_notes(json_of(request), {f"/{field}": value}))
 
 
 @router.get(

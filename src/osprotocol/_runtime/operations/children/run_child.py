@@ -25,15 +25,14 @@ from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._legacy import first_release
+from osprotocol._legacy.stops import waited_for_child
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
-from osprotocol._lifecycle.formats import STOPPED_WORK
 from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import host_of, next_position
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.describe import (
     CallArguments,
-    old_child_digest,
 )
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
@@ -106,13 +105,9 @@ class _ChildCall(RunCall):
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
             return None
-        if self.is_first_release_record(recorded) or recorded.digest == old_child_digest(self.data):
-            return None  # Old releases only: their digests match even if the child run has been deleted.
+        if first_release.has_child_digest(self.attempt.claim.state, recorded, self.data):
+            return None
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
-
-    def is_first_release_record(self, recorded: Recorded) -> bool:
-        """Return whether release 0.1 wrote `recorded` for this same call."""
-        return first_release.is_child_record(self.attempt.claim.state, recorded, self.data)
 
     def load(self, outcome: str) -> object:
         """Raise an error if a recorded result does not fit the output type. A recorded failure always fits.
@@ -356,7 +351,7 @@ def _has_continued_without(child: _ChildCall, recorded: Recorded) -> bool:
     """
     attempt = child.attempt
     is_cancel_ahead = attempt.history.cancel.at is not None and not attempt.cancellation.is_delivered
-    has_waited_until_cancel = is_cancel_ahead and recorded.format >= STOPPED_WORK  # older formats did not wait
+    has_waited_until_cancel = is_cancel_ahead and waited_for_child(recorded)
     has_later_records = attempt.history.has_passed(next_position(child.position))
     return has_later_records and not has_waited_until_cancel
 
@@ -511,7 +506,7 @@ def _result_or_raise(child: _ChildCall, stored_outcome: Any, recorded: Recorded 
     Args:
         child: the call.
         stored_outcome: the JSON of the outcome, or the event that has it.
-        recorded: the record of the call, if there is one. Old releases only: a failure of 0.1 keeps its old text.
+        recorded: the record of the call, if there is one.
     """
     text: str = (stored_outcome.value or "null") if isinstance(stored_outcome, Event) else stored_outcome
     outcome = decode(text)
@@ -525,7 +520,7 @@ def _result_or_raise(child: _ChildCall, stored_outcome: Any, recorded: Recorded 
     failure = ChildFailedError(
         outcome["runId"], workflow.name, outcome["status"], error.get("type", ""), error.get("message", ""), position
     )
-    if recorded is not None and child.is_first_release_record(recorded):
+    if recorded is not None and first_release.is_child_record(child.attempt.claim.state, recorded, child.data):
         first_release.restore_error_text(failure)
     failure.__cause__ = RecordedTraceback(error["traceback"]) if error.get("traceback") else None
     failure._cancel_reason = outcome.get("reason")

@@ -7,8 +7,8 @@ For a failed step, `item_of_step` makes the text, and `item_fields` puts it into
 `outcome_with_item` does both. The workflow's exception gets its note (`add_note`) from that record, so the note is the
 same on replay. `item_repr` is separate: it shows an item in the summary of a whole map's failures.
 
-Old releases only: failures that releases up to 0.5.0 recorded get no note, because the workflow may have passed the
-notes on to a step, whose arguments must not change.
+A failure whose record names no item gets no note, because the workflow may have passed the notes on to a step, whose
+arguments must not change.
 """
 
 from collections.abc import Callable
@@ -67,10 +67,9 @@ def item_repr(mapped: Callable[..., Any], item: Any, error: Exception) -> str:
         function, args = _function_call(workflow, passed_args)
     else:
         function, args, _ = unwrap_partial(mapped, (item,), {})
-    # Old releases only: those up to 0.5.0 recorded no items and always used the `repr`. The workflow may have passed
-    # that text on to a step, so it has to stay the same on replay.
-    is_old_failure = isinstance(error, StepFailedError | ChildFailedError) and not failed_items_of(error)
-    if not is_old_failure and is_last_encrypted(function, args):
+    # If the record names no items, its pass used the `repr`, and the workflow may have passed that on to a step.
+    names_no_items = isinstance(error, StepFailedError | ChildFailedError) and not failed_items_of(error)
+    if not names_no_items and is_last_encrypted(function, args):
         return placeholder(item)
     try:
         text = repr(item)

@@ -31,7 +31,7 @@ from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.stored.events import FAILED_RUN_FIELD, IDEMPOTENCY_KEY_FIELD
 from osprotocol._text.excerpts import items_in
 from osprotocol._values.tagged.class_names import stored_class_name, subclass_named
-from osprotocol._values.tagged.exceptions import dump_exception, load_exception, subclass_with_message
+from osprotocol._values.tagged.exceptions import dump_exception, load_exception
 from osprotocol.errors import (
     BudgetExceededError,
     InvalidValueError,
@@ -117,8 +117,6 @@ def exception_from_record(
     options = call.definition.options
     # An inherited failure names the run in which it happened.
     run_id = info.get(FAILED_RUN_FIELD, call.attempt.claim.id)
-    # Old releases only: the first release stored failures in another form. The record decides, and not the age of the
-    # run, because a new child run may have inherited an old record.
     is_from_first_release = first_release.is_failure_record(info)
     if is_from_first_release:
         failure = first_release.declared_error(options.raises, info)
@@ -183,32 +181,9 @@ def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) 
     If the exception's exact class is unknown or cannot be instantiated, the declared base class is used.
     """
     exact_class, base_class = (subclass_named(name, *declared) for name in info["raises"])
-    # Old releases only: today's `dump_exception` always writes "fields".
     if "fields" not in info:
-        return _rebuild_late_0_1_error(exact_class or base_class, base_class, info)
+        return first_release.late_declared_error(exact_class or base_class, base_class, info)
     error = None if exact_class is None else load_exception(exact_class, info)
     if error is None and base_class is not None:
         return load_exception(base_class, {**info, "text": info["message"]})
-    return error
-
-
-def _rebuild_late_0_1_error(error_class: Any, base_class: Any, info: dict[str, Any]) -> Exception | None:
-    """Old releases only: rebuild an exception from a record of late 0.1 (62416b8), exactly as that release did.
-
-    The workflow may have passed the exception's text to a step, so the text must not change. If `error_class` cannot be
-    instantiated or printed that way, use a class that has the recorded message. Return None if no class works.
-    """
-    if error_class is None:
-        return None
-    try:
-        error: Exception = error_class.__new__(error_class, *info["args"])
-    except TypeError:
-        if base_class in (None, error_class):
-            return None
-        return _rebuild_late_0_1_error(subclass_with_message(base_class, info["message"]), None, info)
-    error.__dict__.update(info.get("attributes", {}))
-    try:
-        str(error)
-    except Exception:  # noqa: BLE001 - the user's code may raise anything
-        return _rebuild_late_0_1_error(subclass_with_message(error_class, info["message"]), None, info)
     return error

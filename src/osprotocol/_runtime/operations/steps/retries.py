@@ -104,11 +104,9 @@ async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, fail
     call_back = partial(attempt.worker.call_back, attempt.claim.key)
     if retry.should_retry is not None and not await call_back("should_retry", retry.should_retry, error):
         return None
-    # A run that release 0.1 started keeps that release's formula for the backoff.
-    # For any other run, this returns today's formula. The random `fraction` is for the jitter.
-    compute_backoff_us = first_release.step_backoff_of(attempt.claim.state)
     min_delay_us: int = vars(error).get(MIN_DELAY_ATTRIBUTE, 0)
-    return max(compute_backoff_us(retry, failures, attempt.worker.ids.fraction()), min_delay_us)
+    jitter = attempt.worker.ids.fraction()
+    return max(first_release.step_backoff_us(attempt.claim.state, retry, failures, jitter), min_delay_us)
 
 
 async def _record_retry(call: StepCall, retry: Retry, error: Exception, failures: int, delay_us: int) -> PlannedRetry:

@@ -1,4 +1,4 @@
-"""Old releases only: recognizes an agent's tool calls in the journals of releases up to 0.3.0.
+"""Recognizes an agent's tool calls in the journals of releases up to 0.3.0.
 
 Later releases store a `ToolCallRecord` marker as the record of a tool call. The older ones stored at most a
 `ToolVerdict` marker, which has only the rule that applied to the call. The agent adapters use these checks, through

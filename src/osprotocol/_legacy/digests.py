@@ -1,26 +1,29 @@
-"""Old releases only: computes the digests of arguments as those releases did, so that their records still match.
+"""Computes the digests of arguments as 0.1 and 0.2.0 did. Without them, a retry would execute a recorded call again.
 
 Journals contain these digests, so the results must never change. Two releases digested only the JSON of the arguments:
 early 0.1 (376b92e), which the parameter `first` selects, and late 0.1 (62416b8). Both represented a value without a
-JSON form by the name of its class alone, and early 0.1 did so for binary data too. `Pandas2Content` covers a later
-case, the data frames of release 0.2.0. `Arguments` (`calls/arguments.py`) falls back on these digests when today's
-digest differs from a record's.
+JSON form by the name of its class alone, and early 0.1 did so for binary data too. Release 0.2.0 read values such as
+data frames in a form that depended on the versions of libraries.
 """
 
 import hashlib
 import json
 from collections.abc import Iterator
 from contextlib import suppress
+from copy import copy
 from dataclasses import fields, is_dataclass
-from functools import partial
-from typing import Any
+from functools import cached_property, partial
+from typing import Any, NamedTuple
 
 from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
+from osprotocol._runtime.calls.argument_display import by_slot
+from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint, unpack_parts
 from osprotocol._values.identity.bulk_content import BulkContentReader
 from osprotocol._values.identity.content import NEWER_FIELDS, ContentReader, Path
-from osprotocol._values.inspection.kinds import SCALARS
+from osprotocol._values.inspection.kinds import LIVE_KINDS, SCALARS, kind_of
+lazy from osprotocol._runtime.calls.arguments import Arguments
 
 _MAX_DEPTH = 128
 """The nesting depth beyond which a value is replaced by an ellipsis."""
@@ -36,6 +39,94 @@ _RECORDED_MODULES = {
     "osprotocol._client.pagination": "osprotocol._listing",
 }
 """The module names that those releases wrote for our classes that code can pass to a step, by their current module."""
+
+
+class FirstDigests(NamedTuple):
+    """The digests that the two builds of 0.1 gave the arguments."""
+
+    late: str
+    early: str
+
+
+class OldArguments:
+    """The arguments of a call as earlier releases digested them. Each form is computed when it is first needed."""
+
+    def __init__(self, today: Arguments) -> None:
+        # A copy without the way back here, so that no cycle keeps the user's values alive.
+        self._today = copy(today)
+
+    @cached_property
+    def first_digests(self) -> FirstDigests:
+        """The digests of release 0.1."""
+        today = self._today
+        if today.content is None:
+            return FirstDigests(today.digest, today.digest)
+        digest = partial(arguments_digest, today.args, today.kwargs)
+        return FirstDigests(digest(), digest(first=True))
+
+    @cached_property
+    def raw(self) -> Arguments:
+        """The same arguments as release 0.2.0 read them."""
+        today = self._today
+        return Arguments(today.args, today.kwargs, BulkContentReader()) if today.is_version_dependent else copy(today)
+
+    @cached_property
+    def _under_pandas_2(self) -> list[Arguments]:
+        """There are four forms: a missing string was None or NaN, and times may have been in nanoseconds."""
+        readers = (Pandas2Content(gap, in_ns) for gap in (None, float("nan")) for in_ns in (True, False))
+        return [Arguments(self._today.args, self._today.kwargs, reader) for reader in readers]
+
+    @property
+    def digests(self) -> tuple[str, ...]:
+        """The digests of 0.2.0 and 0.1."""
+        return (self.raw.digest, *self.first_digests)
+
+    def first_fingerprints(self, parts: str) -> list[str]:
+        """Return what 0.1 may have stored: each digest bare, and with the digests of the `parts`."""
+        digests = self.first_digests
+        return [*digests, *(format_fingerprint(Fingerprint(digest, parts)) for digest in digests)]
+
+    def reconsider(self, recorded: Fingerprint, differences: dict[str, Any] | None) -> dict[str, Any] | None:
+        """Return today's `differences` from a record, unless the release that may have written it finds others."""
+        today = self._today
+        if differences is None or today.content is None or self._matches_raw(recorded):
+            return None
+        if recorded.identity is not None:  # 0.1 wrote none
+            return differences
+        if any(issubclass(type(live), Iterator) for _, live in today.content.live):
+            return None  # 0.1 digested an iterator's items. Reading them would consume it, so assume a match.
+        if recorded.arguments in self.first_digests:
+            return None
+        value_by_slot = by_slot(today.args, today.kwargs)
+        return today.differing_parts(recorded, {slot: to_old_json_data(value) for slot, value in value_by_slot.items()})
+
+    def _matches_raw(self, recorded: Fingerprint) -> bool:
+        if not self._today.is_version_dependent:
+            return False
+        return self.raw.differing(recorded) is None or any(
+            form.differing(recorded) is None for form in self._under_pandas_2
+        )
+
+    def may_match(self, recorded: Fingerprint) -> bool:
+        """Return whether release 0.2.0, with other versions of libraries, may have recorded these arguments so.
+
+        That is possible if the parts that do not depend on a version all agree with the record.
+        """
+        is_portable = recorded.identity is not None and recorded.identity.flags.is_portable
+        if is_portable or not self._today.is_version_dependent:
+            return False
+        recorded_parts = unpack_parts(recorded.parts)
+        stable_parts = unpack_parts(self._today.parts()).items() & unpack_parts(self.raw.parts()).items()
+        return all(recorded_parts[path] == digest for path, digest in stable_parts if path in recorded_parts)
+
+    @property
+    def has_data_without_json(self) -> bool:
+        """Whether the arguments contain data that release 0.1 identified by its class alone, such as an array."""
+        if self._today.content is None:
+            return False
+        hidden: list[Any] = []
+        to_old_json_data([self._today.args, self._today.kwargs], hidden=hidden)
+        return any(kind_of(value) not in LIVE_KINDS for value in hidden)
 
 
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any], *, first: bool = False) -> str:
