@@ -12,7 +12,7 @@ import yaml
 from docgen.site import python_pages
 from docgen.site.checks import empty_blocks, problems_in
 from docgen.site.http_pages import with_shapes
-from docgen.site.pages import DOCS, ROOT, UNLISTED, Page, read_pages, with_linked_files
+from docgen.site.pages import DOCS, ROOT, Page, read_pages, with_linked_files
 from docgen.site.search import add_search
 
 FOLDER = ROOT / ".site"
@@ -43,7 +43,7 @@ def _stage() -> list[str]:
     """Write the pages and the configuration for Zensical, and return what is wrong with them."""
     redirects = yaml.safe_load(_REDIRECTS.read_text(encoding="utf-8"))
     pages = with_shapes(read_pages()) | python_pages.pages()
-    listed = set[str](UNLISTED)
+    listed = set[str]()
     navigation = _expand(yaml.safe_load(_NAVIGATION.read_text(encoding="utf-8")), pages, listed)
     for folder in (SOURCE, HTML):
         shutil.rmtree(folder, ignore_errors=True)

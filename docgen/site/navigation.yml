@@ -55,7 +55,7 @@
     - on-call.md
     - troubleshooting.md
     - upgrading.md
-    - upgrade-notes.md
+    - old-data.md
 - Background:
     - guarantees.md
     - performance.md

@@ -18,8 +18,6 @@ _PAGE_BY_DOCUMENT = {
     "CHANGELOG.md": "changelog.md",
 }
 _FILES = "repository"
-UNLISTED = ("upgrading-from-0.1.md",)
-"""Pages that only links lead to."""
 _MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)\s]+(?=\))|(?<=<img src=\")[^\"]+")

@@ -15,12 +15,12 @@ import yaml
 
 KEYWORDS: dict[str, str] = yaml.safe_load(Path(__file__).with_name("keywords.yml").read_text(encoding="utf-8"))
 _FOR_CONTRIBUTORS = ("repository/*", "architecture.md", "contributing.md", "design.md", "storage-format.md")
-_ABOUT_OLD_RELEASES = ("changelog.md", "upgrading-from-0.1.md")
+_ABOUT_OLD_RELEASES = ("changelog.md",)
 _REPEATED = ("python.md", "http/shapes.md")
 """The full Python reference has the same names."""
 _REFERENCE = (
     "python/*", "http/*", "cli.md", "errors.md", "events.md", "glossary.md", "limits.md", "protocol.md",
-    "upgrade-notes.md",
+    "old-data.md",
 )  # fmt: skip
 _REFERENCE_WEIGHT = 0.5
 """These pages mention nearly everything, so at the usual weight of 1 they would hide the guides."""

@@ -24,7 +24,6 @@ MOST_WORDS_BY_PART = {
     "Reference": 33_700,
 }
 """92,000 in all, as `wc -w` counts them. To add a sentence to a full part, remove another."""
-UNLISTED_BY_PART = {"Production": ["upgrading-from-0.1.md"]}
 
 
 def addresses_in(entry):
@@ -39,8 +38,7 @@ ADDRESSES_BY_PART = {part: addresses_in(pages) for entry in NAVIGATION for part,
 
 
 def pages_of(part):
-    addresses = [*ADDRESSES_BY_PART[part], *UNLISTED_BY_PART.get(part, ())]
-    return [path for address in addresses for path in own_files(ROOT / "docs", address)]
+    return [path for address in ADDRESSES_BY_PART[part] for path in own_files(ROOT / "docs", address)]
 
 
 @pytest.mark.parametrize("part", MOST_WORDS_BY_PART)
@@ -87,7 +85,7 @@ def test_the_examples_of_the_readme_do_not_fail_the_style_check_of_the_clone_tha
     assert checked.returncode == 0, checked.stdout
 
 
-@pytest.mark.parametrize("page", ["cli", "deploy", "engines", "errors", "http-api", "upgrading", "upgrading-from-0.1"])
+@pytest.mark.parametrize("page", ["cli", "deploy", "engines", "errors", "http-api", "upgrading"])
 def test_a_page_that_a_release_names_in_its_messages_or_files_exists(page):
     assert (ROOT / "docs" / f"{page}.md").is_file()
 
