@@ -24,6 +24,9 @@ _MODULES = (
     "fifth_release.sessions",
     "sixth_release.policies",
     "sixth_release.siblings",
+    "sixth_release.ledger",
+    "seventh_release.verdicts",
+    "seventh_release.tools",
 )
 _DUMP = Path("agents", "sqlite.sql.xz")
 DUMP_BY_RELEASE = {release: RECORDED / release / _DUMP for release in RELEASES[RELEASES.index("762eaf45") + 1 :]}

@@ -20,12 +20,11 @@ from pathlib import Path
 
 import apsw
 
-from tests.releases import dumps
+from tests.releases import dumps, ports
 from tests.releases.catalog import RECORDED, RELEASES, environment_of, read_recorded, require_recordings
 
-PROGRAMS = Path(__file__).with_name("programs")
 _SCHEMA = "recorded_release"
-_PATIENCE_S = 300
+_PATIENCE_S = 600
 
 
 def recorded(store: str = "*", started_by: str = "*") -> list[Path]:
@@ -55,7 +54,7 @@ def wrongly_keyed(manifest: dict, finished: dict) -> list[str]:
 
 
 def checksum_of(module: str) -> str:
-    return hashlib.sha256((PROGRAMS / f"{module.replace('.', '/')}.py").read_bytes()).hexdigest()
+    return hashlib.sha256((ports.PROGRAMS / f"{module.replace('.', '/')}.py").read_bytes()).hexdigest()
 
 
 def load_sqlite(dump: Path, path: Path) -> str:
@@ -86,11 +85,8 @@ def load_postgres(dump: Path, server_url: str, schema: str) -> str:
 
 def finish(checkout: Path, url: str, manifest: dict, **variables: str) -> dict:
     """Finish the runs with the code of a checkout, and return their `results`, `effects` and `payments`."""
-    return json.loads(
-        _python(
-            checkout, PROGRAMS.parent, "-m", "programs", url, input=json.dumps(manifest), PHASE="after", **variables
-        )
-    )
+    folder, stored = ports.folder_for(checkout), json.dumps(manifest)
+    return json.loads(_python(checkout, folder, "-m", "programs", url, input=stored, PHASE="after", **variables))
 
 
 @contextlib.contextmanager
@@ -98,8 +94,8 @@ def scratch_copy(checkout: Path) -> Iterator[Path]:
     """A folder for `store`. Stored tracebacks name source files, and should not name the maintainer's folders."""
     with tempfile.TemporaryDirectory(prefix="release-") as temporary:
         scratch = Path(temporary)
-        for source in (checkout / "src", PROGRAMS):
-            shutil.copytree(source, scratch / source.name, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(checkout / "src", scratch / "src", ignore=shutil.ignore_patterns("__pycache__"))
+        ports.write_programs(checkout, scratch)
         (scratch / "python").symlink_to(sys.base_prefix)
         (scratch / "site-packages").symlink_to(sysconfig.get_path("purelib"))
         yield scratch

@@ -10,7 +10,7 @@ import pytest
 from osprotocol import Context, Workflow, connect
 from osprotocol.errors import AlreadyRetriedError, CallError, InvalidNameError, NotAnApproverError
 from tests.patience import PATIENCE_S
-from tests.releases import agent_runs, celery_runs, databases, dumps, migrations
+from tests.releases import agent_runs, celery_runs, databases, dumps, migrations, ports
 from tests.releases.catalog import RECORDED, RELEASES, ROOT
 from tests.releases.upgrades import UPGRADES, Upgrade
 from tests.services.opening import services_of
@@ -91,7 +91,7 @@ def test_a_check_replays_the_runs_without_upgrading_the_schema(url, dump, server
     newest = f"SELECT max(version) FROM {url.rpartition('=')[2]}.migrations"
     with psycopg.connect(server.url, autocommit=True) as connection:
         before = connection.execute(newest).fetchall()
-        assert "quorum" in databases.osp(ROOT, "check", *targets, "--db", url, folder=databases.PROGRAMS.parent)
+        assert "quorum" in databases.osp(ROOT, "check", *targets, "--db", url, folder=ports.folder_for(ROOT))
         assert connection.execute(newest).fetchall() == before
 
 

@@ -1,0 +1,1 @@
+"""What 0.6.0 added, and runs whose rules change after it."""
