@@ -1,1 +1,1 @@
-"""Runs the last release's conformance scenarios, unchanged from git, against today's source."""
+"""Runs the last release's conformance scenarios and its manual, unchanged from git, against today's source."""

@@ -29,10 +29,10 @@ class Redirects:
     def read(cls, file: Path) -> "Redirects":
         return cls(**tomllib.loads(file.read_text(encoding="utf-8")))
 
-    def unused_in(self, folder: Path) -> list[str]:
-        """Return the entries that change nothing in the modules of a folder."""
+    def unused_in(self, *folders: Path) -> list[str]:
+        """Return the entries that change nothing in the modules of some folders."""
         renamer = _Renamer(self)
-        for file in folder.glob("*.py"):
+        for file in (file for folder in folders for file in folder.glob("*.py")):
             renamer.visit(ast.parse(file.read_bytes()))
         return sorted({*self.imports, *self.attributes} - renamer.used)
 

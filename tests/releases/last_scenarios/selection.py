@@ -1,10 +1,13 @@
 """Which of the last release's scenarios run on which setup, and which of them must fail."""
 
+import os
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from zlib import crc32
 
-from tests.gate.rotation import SLICES
+from tests.gate.rotation import SLICES, NoHistoryError, changed_files
+
+SLICE_VARIABLE = "LAST_RELEASE_SLICE"
 
 
 @dataclass(frozen=True)
@@ -25,21 +28,26 @@ class Trial:
     def id(self) -> str:
         return f"{self.scenario}-{self.setup}"
 
-    def wrong_result(self, exceptions: Mapping[str, str]) -> str | None:
-        """Return what the list of exceptions says about this trial, or None if it has to pass."""
-        return exceptions.get(self.id) or exceptions.get(self.scenario)
+    def quote_in(self, exceptions: Mapping[str, str]) -> str | None:
+        """Return the quote that excuses this trial, or None if it has to pass."""
+        return exceptions.get(self.id, exceptions.get(self.scenario))
 
 
-def problems_of(exceptions: Mapping[str, str], trials: Collection[Trial]) -> list[str]:
-    """Return a line for each exception that names no scenario, or does not say what was wrong."""
-    names = {name for trial in trials for name in (trial.id, trial.scenario)}
-    unknown = [f"the exception {name} names no scenario" for name in exceptions if name not in names]
-    unexplained = [f"the exception {name} does not say what was wrong" for name, text in exceptions.items() if not text]
-    return unknown + unexplained
+def gate_slice() -> int | None:
+    """Return the slice that `__main__` has passed on, or None if everything is to run."""
+    number = os.environ.get(SLICE_VARIABLE)
+    return int(number) if number else None
+
+
+def known_changes() -> frozenset[str]:
+    try:
+        return changed_files()
+    except NoHistoryError:
+        return frozenset()  # the gate says so, at its start and in its summary
 
 
 def is_in_slice(trial: Trial, number: int, exceptions: Mapping[str, str], changed: Collection[str]) -> bool:
     """Return whether the gate runs a trial: in its turn, as an exception, or because today's scenarios have changed."""
     has_its_turn = crc32(trial.id.encode()) % SLICES == number % SLICES
     may_be_rewritten = trial.file in changed and trial.setup == "parking"
-    return has_its_turn or may_be_rewritten or trial.wrong_result(exceptions) is not None
+    return has_its_turn or may_be_rewritten or trial.quote_in(exceptions) is not None

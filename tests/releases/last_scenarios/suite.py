@@ -6,21 +6,19 @@ It needs a process of its own, because the released package takes the name of to
 import inspect
 import os
 import sys
-import tomllib
 from importlib import import_module
 from pathlib import Path
 
 import pytest
 
-from tests.gate.rotation import NoHistoryError, changed_files
+from tests.releases.last_scenarios import exceptions
 from tests.releases.last_scenarios.redirects import Redirects, ReleasedPackage
-from tests.releases.last_scenarios.selection import Trial, is_in_slice, problems_of
+from tests.releases.last_scenarios.selection import Trial, gate_slice, is_in_slice, known_changes
 
 PACKAGE = "tests.conformance.scenarios"
 FOLDER = Path(os.environ["RELEASED_SCENARIOS"])
-SLICE = os.environ.get("RELEASED_SCENARIOS_SLICE")
 REDIRECTS = Redirects.read(Path(__file__).with_name("redirects.toml"))
-EXCEPTIONS = tomllib.loads(Path(__file__).with_name("exceptions.toml").read_text(encoding="utf-8"))
+EXCEPTIONS = exceptions.read("scenarios", Path(__file__).with_name("exceptions.toml"))
 
 assert PACKAGE not in sys.modules, "today's scenarios are already imported"
 sys.meta_path.insert(0, ReleasedPackage(PACKAGE, FOLDER, REDIRECTS))
@@ -44,27 +42,20 @@ def trials_of(scenario) -> list[Trial]:
 def selected_trials() -> list[Trial]:
     """Return all trials, or those of the slice. A stale entry in either list stops the whole stage."""
     trials = [trial for scenario in released.SCENARIOS for trial in trials_of(scenario)]
-    unused = [f"no scenario needs the redirect of {name}" for name in REDIRECTS.unused_in(FOLDER)]
-    if problems := [*problems_of(EXCEPTIONS, trials), *unused]:
+    names = {name for trial in trials for name in (trial.id, trial.scenario)}
+    unused = REDIRECTS.unused_in(FOLDER, FOLDER.parents[1] / "docs", FOLDER.parents[1] / "docs" / "recipes")
+    problems = exceptions.problems_of(EXCEPTIONS, names, exceptions.changelog())
+    if problems := [*problems, *(f"no scenario or example needs the redirect of {name}" for name in unused)]:
         pytest.fail(f"Correct the lists in tests/releases/last_scenarios: {'; '.join(problems)}", pytrace=False)
-    if not SLICE:
+    if (number := gate_slice()) is None:
         return trials
-    try:
-        changed = changed_files()
-    except NoHistoryError:
-        changed = frozenset()
-    return [trial for trial in trials if is_in_slice(trial, int(SLICE), EXCEPTIONS, changed)]
+    changed = known_changes()
+    return [trial for trial in trials if is_in_slice(trial, number, EXCEPTIONS, changed)]
 
 
-def parameter_of(trial: Trial):
-    wrong_result = trial.wrong_result(EXCEPTIONS)
-    if wrong_result is None:
-        return pytest.param(trial, id=trial.id)
-    must_fail = pytest.mark.xfail(reason=f"listed in exceptions.toml: {wrong_result}", strict=True)
-    return pytest.param(trial, id=trial.id, marks=must_fail)
-
-
-@pytest.mark.parametrize("trial", [parameter_of(trial) for trial in selected_trials()])
+@pytest.mark.parametrize(
+    "trial", [exceptions.parameter_of(trial, trial.id, trial.quote_in(EXCEPTIONS)) for trial in selected_trials()]
+)
 async def test_a_scenario_of_the_last_release_holds(trial):
     async with HARNESS_BY_SETUP[trial.setup]() as harness:
         await SCENARIO_BY_NAME[trial.scenario].check(harness)
