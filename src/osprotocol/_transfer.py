@@ -161,7 +161,7 @@ def _read_tables(address: Address, tables: Tables) -> Iterator[tuple[str, list[s
             ]
         for table, columns in _tables_to_copy(tables):
             batch_size = _BATCH_CHUNKS if table == "large_values" else _BATCH_ROWS
-            # Only the low bits of "deaths" are the count. PostgreSQL uses the others to hide a run from old workers.
+            # Only the low bits of "deaths" are the count. PostgreSQL uses the others for the run's format.
             selected = [DEATHS if column == "deaths" else column for column in columns]
             with postgres.stream(_select_all(table, selected), batch_size) as rows:
                 yield table, columns, rows

@@ -15,7 +15,7 @@ import osprotocol
 from osprotocol import Context, testing
 from osprotocol._introspection.cleanup import has_cleanup
 from osprotocol._lifecycle import decide
-from osprotocol._lifecycle.formats import FINISHED_WORK, SAGAS
+from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._runtime.core import groups
 from osprotocol.errors import StepFailedError
 from tests.patience import PATIENCE_S
@@ -187,14 +187,6 @@ async def test_a_retry_replays_a_resolved_stop_as_it_happened(client, clause):
     done.clear()
     assert await (await run.retry()).wait() == "completed"
     assert done == [*of_code, "ship"]
-
-
-@pytest.mark.parametrize(("clause", "is_raised"), [("ABORTED", True), ("asyncio.CancelledError", False)])
-@connected
-async def test_only_a_stop_that_older_workers_would_misread_keeps_them_away(client, clause, is_raised):
-    run = await lose(client, loser_with(clause))
-    formats = [event.data["format"] async for event in run.events() if event.type == "run.format-raised"]
-    assert (FINISHED_WORK in formats) == is_raised
 
 
 MOVED_PROGRAM = """

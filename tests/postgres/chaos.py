@@ -40,7 +40,7 @@ _RUNS = 300
 """At least, however long that takes."""
 _SLOWNESS = 20
 _VOTES_AT_ONCE = 3
-_CUT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
+_CUT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name ~ '^osprotocol '"
 _PAGE = ROOT / "docs" / "guarantees.md"
 _log = logging.getLogger("chaos")
 

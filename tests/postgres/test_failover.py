@@ -36,7 +36,7 @@ async def _is_asked(client: Client) -> bool:
 def newest_session(server: Server) -> datetime | None:
     """When a process of ours last connected to it."""
     with psycopg.connect(server.url) as asking:
-        found = "SELECT max(backend_start) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
+        found = "SELECT max(backend_start) FROM pg_stat_activity WHERE application_name ~ '^osprotocol '"
         row = asking.execute(found).fetchone()
     return None if row is None else row[0]
 
@@ -127,7 +127,7 @@ async def test_a_run_that_a_deposed_primary_does_not_know_is_not_taken_for_delet
         primary.signal(signal.SIGCONT)
         before = newest_session(primary)
         with psycopg.connect(standby.url, autocommit=True) as owner:
-            ours = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
+            ours = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name ~ '^osprotocol '"
             owner.execute(ours)
         await until(lambda: newest_session(primary) != before)
         await asyncio.sleep(1)

@@ -123,7 +123,7 @@ def test_numbers_that_a_crash_took_back_are_waited_for_again(server: Server, sto
             take_number(store, owner)
         assert told(store) == [last]
         owner.execute("SELECT setval(%s, %s)", (f"{store.address.schema}.journal_ids", last))
-        others = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
+        others = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name ~ '^osprotocol '"
         owner.execute(others)
     with psycopg.connect(server.url) as slow:
         take_number(store, slow)

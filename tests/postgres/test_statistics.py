@@ -52,7 +52,7 @@ _EXPLAIN = "-csession_preload_libraries=auto_explain " + " ".join(
     f"-cauto_explain.log_{setting}"
     for setting in ("min_duration=0", "analyze=on", "buffers=on", "timing=off", "nested_statements=on", "format=json")
 )
-_OLDER = "SELECT FROM pg_stat_activity WHERE xact_start < %s AND application_name = 'osprotocol'"
+_OLDER = "SELECT FROM pg_stat_activity WHERE xact_start < %s AND application_name ~ '^osprotocol '"
 _FINISHED = "status, ended_at, line, placed_at, keep_us", f"'completed', 1, 'planned_limited', 1, {_FAR}"
 _UNFINISHED = (
     ("status, ready_at, idempotency_key", "'pending', n, n"),

@@ -18,3 +18,9 @@ def url(dump, request, tmp_path):
     if upgrade:
         return upgrade.build(file, f"{server_url}?schema={schema}")
     return databases.load_postgres(dump, server_url, schema)
+
+
+@pytest.fixture
+def no_observation(monkeypatch):
+    """An upgrade does not wait for heartbeats of the killed worker whose row a dump has."""
+    monkeypatch.setattr("osprotocol._postgres.old_workers._OBSERVATION_S", 0)

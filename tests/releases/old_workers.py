@@ -16,6 +16,8 @@ from tests.releases import catalog
 from tests.releases.programs.scenario import until
 from tests.releases.rolling import flows
 
+PREVIOUS_RELEASE = "989301d4"
+
 
 class OldWorker:
     def __init__(self, process, url):
@@ -34,13 +36,17 @@ def sql(url, text, *arguments):
 
 
 @contextmanager
-def working(checkout, server):
+def working(checkout, server, stderr=None):
     environment = catalog.environment_of(checkout)
     url, pipes = f"{server.url}?schema={new_schema()}", {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     command = [sys.executable, "-m", "rolling", url]
-    with subprocess.Popen(command, cwd=Path(__file__).parent, env=environment, text=True, **pipes) as process:
-        yield OldWorker(process, url)
-        process.kill()
+    with subprocess.Popen(
+        command, cwd=Path(__file__).parent, env=environment, text=True, stderr=stderr, **pipes
+    ) as process:
+        try:
+            yield OldWorker(process, url)
+        finally:
+            process.kill()
 
 
 @asynccontextmanager

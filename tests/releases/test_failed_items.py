@@ -6,7 +6,6 @@ import sys
 import pytest
 
 from tests.patience import PATIENCE_S
-from tests.postgres.harness import new_schema
 from tests.releases.catalog import ROOT, environment_of
 from tests.releases.checkouts import checked_out
 
@@ -73,10 +72,3 @@ def outputs_of(folder, story, first, second, url="runs.db"):
 @pytest.mark.parametrize("story", ["notes", "errors", "retry"])
 def test_a_step_that_got_errors_or_their_notes_is_not_repeated_after_an_upgrade(story, tmp_path):
     assert outputs_of(tmp_path, story, checked_out(WITHOUT_NOTES), ROOT) == [["reported"], ["done"]]
-
-
-@pytest.mark.postgres
-@pytest.mark.parametrize("story", ["errors", "retry"])
-def test_an_old_worker_continues_a_run_whose_failures_name_their_items(story, tmp_path, server):
-    url = f"{server.url}?schema={new_schema()}"
-    assert outputs_of(tmp_path, story, ROOT, checked_out(WITHOUT_NOTES), url) == [["reported"], ["done"]]

@@ -1,6 +1,7 @@
 """The upgrade of a file can be undone, and the copies of a Restate ledger have a way over."""
 
 import contextlib
+import os
 import shutil
 import stat
 from types import SimpleNamespace
@@ -112,7 +113,7 @@ async def test_a_file_can_be_upgraded_without_a_copy(file, full_disk, monkeypatc
 async def test_a_file_is_not_upgraded_under_a_running_worker(tmp_path):
     async with connect(tmp_path / "runs.db"):
         query(tmp_path / "runs.db", f"PRAGMA user_version = {SCHEMA_VERSION - 1}")
-        with pytest.raises(EngineError, match="stop that process first"):
+        with pytest.raises(EngineError, match=rf"stop that process first.*:{os.getpid()}"):
             await open_and_close(tmp_path / "runs.db")
 
 
@@ -135,8 +136,8 @@ async def test_the_old_release_finishes_its_runs_in_the_copy(release, tmp_path):
 
 
 @pytest.mark.parametrize("address", ["restate:http://127.0.0.1:8080/shop", "RESTATE:https://localhost", "restate:shop"])
-def test_a_restate_url_explains_the_way_over(address):
-    with pytest.raises(InvalidOptionError, match=r"only one copy.*osp move.*upgrading-from-0\.1\.md"):
+def test_a_restate_url_names_the_way_over(address):
+    with pytest.raises(InvalidOptionError, match=r"upgrading\.md#leave-restate"):
         connect(address)
 
 

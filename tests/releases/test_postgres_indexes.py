@@ -25,7 +25,7 @@ from tests.releases.catalog import RELEASES
 from tests.releases.rolling import flows
 from tests.releases.under_load import add_history, session_on
 
-pytestmark = pytest.mark.postgres
+pytestmark = [pytest.mark.postgres, pytest.mark.usefixtures("no_observation")]
 
 WAITING = """
 SELECT pid FROM pg_stat_progress_create_index WHERE relid = 'runs'::regclass AND phase = 'waiting for old snapshots'
@@ -91,6 +91,11 @@ def test_osp_migrate_leaves_the_same_schema_as_a_fresh_one(url, server):
         main(["migrate", "--db", url])
     migrations.migrate_and_grant(fresh := f"{server.url}?schema={new_schema()}", [])
     assert definition_of(url) == definition_of(fresh)
+
+
+def test_a_dropped_index_is_not_built_again(url, session):
+    finish(url)
+    assert (session.execute("SELECT to_regclass('runs_ready')").fetchone(), reported(url)) == ((None,), [])
 
 
 def test_the_doctor_names_a_missing_index(url, session):

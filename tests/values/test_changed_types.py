@@ -21,7 +21,6 @@ from pydantic import (
 
 from osprotocol import Context
 from osprotocol._definition.parameters import Parameters, digest_of_input
-from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._sqlite.replay_check import check_replays
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
@@ -346,49 +345,3 @@ async def test_a_reply_that_changes_on_replay_warns_once(first, later, count):
             await run.send("next")
         await run.result
         assert len(await warnings_of(run)) == count
-
-
-def format_of(client, run):
-    return client._engine.store.loop_reader.find(run.id).format
-
-
-@ON_EACH_ROUTE
-@pytest.mark.parametrize(("kind", "is_hidden"), [(Order, True), (Withdraw, False), (Opened | Withdraw, False)])
-async def test_only_a_member_that_0_3_would_misread_hides_the_run_from_it(route, kind, is_hidden):
-    async with connected() as client:
-        run = await started(client, route, kind, W)
-        await client.clock.settle()
-        assert (format_of(client, run) == SAFE_RECOVERY) is is_hidden
-
-
-@pytest.mark.parametrize(
-    ("name", "kind", "value", "format"),
-    [
-        ("value", Order, W, SAFE_RECOVERY),
-        ("value", Order, {"amount": 5}, FIRST_FORMAT),
-        ("value", Box[bytes], [b"\xff"], STABLE_REPLAY),
-        ("later", int, [b"\xff"], STABLE_REPLAY),
-        ("later", int, [b"\xff" * 70_000], STABLE_REPLAY),
-        ("later", int, [b"text"], FIRST_FORMAT),
-    ],
-)
-async def test_a_sender_raises_the_format_before_any_worker_reads_the_message(name, kind, value, format, tmp_path):
-    async with connected(path=tmp_path / "runs.db") as client:
-        run = await deploy("message", kind).start()
-        await client.clock.settle()
-        await run.pause()
-        await run.send(name, {"item": value[0]} if isinstance(value, list) else value)
-        assert format_of(client, run) == format
-
-
-async def test_bytes_that_were_buffered_by_key_raise_the_format():
-    async def scan(ctx: Context) -> None:
-        await ctx.wait_for_message("ready")
-        await ctx.wait_for_message("page", Box[bytes], key="scanner")
-
-    async with connected() as client:
-        run = await register(Workflow(scan)).start()
-        await client.send("page", {"item": b"\xff"}, key="scanner")
-        await run.send("ready")
-        await run.result
-        assert format_of(client, run) == STABLE_REPLAY

@@ -15,7 +15,6 @@ from pydantic import BaseModel, BeforeValidator, InstanceOf, PlainSerializer
 
 from osprotocol import ApprovalConfig, testing, workflow
 from osprotocol._definition.parameters import Parameters
-from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._values.identity.sets import in_order, with_sorted_sets
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_undeclared, dump_untyped
@@ -114,22 +113,6 @@ async def test_the_order_of_a_list_still_counts_under_a_key():
         await listed.with_options(key="k").start({8, 1})
         with pytest.raises(IdempotencyConflictError):
             await listed.with_options(key="k").start([8, 1])
-
-
-@pytest.mark.parametrize(
-    "call",
-    [lambda ctx: ctx.run(listed, {8, 1}), lambda ctx: ctx.wait_for_approval("Pay?", approvers={"a", "b"}, timeout=1)],
-    ids=["child", "approval"],
-)
-async def test_older_workers_do_not_get_a_run_with_a_sorted_digest(call):
-    @workflow(name="set_order.flow")
-    async def flow(ctx) -> None:
-        await call(ctx)
-
-    async with testing.connect() as client:
-        run = await flow.start()
-        await run.result
-        assert (await client._engine.find(run.id)).format >= SAFE_RECOVERY
 
 
 def problems(folder, checkout, seed, *words):

@@ -12,7 +12,6 @@ import pytest
 from django.utils.functional import lazy
 
 from osprotocol import Context, task, testing, workflow
-from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol.errors import InvalidValueError
 
 VALUES = [
@@ -42,35 +41,6 @@ def echo(value, payload: dict, *more, **named):
 def test_a_value_keeps_its_type_as_an_argument_and_as_a_result(osp, value):
     call = value, {"all": [value] * 50}, value
     assert repr(echo.delay(*call, at=value).result()) == repr(echo(*call, at=value))
-
-
-def made(is_new):
-    return UUID(int=7) if is_new else "7"
-
-
-@workflow(name="undeclared.anywhere")
-async def anywhere(ctx: Context, place, is_new, given=None):
-    if place == "step":
-        await ctx.step(made, is_new)
-    elif place in ("run", "start"):
-        await getattr(ctx, place)(anywhere, "", is_new, made(is_new))
-    elif place == "chapter":
-        await ctx.continue_with("", is_new, made(is_new))
-
-
-@pytest.mark.parametrize("is_new", [False, True])
-@pytest.mark.parametrize("place", ["input", "step", "run", "start", "chapter"])
-async def test_such_a_value_keeps_old_workers_from_its_run(place, is_new):
-    async with testing.connect() as client:
-        execution = await anywhere.start(place, is_new, made(is_new and place == "input"))
-        await execution.result
-        assert client._engine.store.loop_reader.load(1).format == (STABLE_REPLAY if is_new else FIRST_FORMAT)
-
-
-async def test_bytes_keep_the_workers_of_0_3_from_their_run():
-    async with testing.connect() as client:
-        await (await anywhere.start("input", False, b"a")).result
-        assert client._engine.store.loop_reader.load(1).format == SAFE_RECOVERY
 
 
 class Moment(datetime):

@@ -59,8 +59,8 @@ def text_of(url: Any) -> str:
 def without_line_end(address: str) -> str:
     """Strip a trailing line break, such as the carriage return that a shell keeps from a Windows text file.
 
-    Old releases only: they created SQLite files with the line break in the name. If such a file exists, it holds runs,
-    so the address is returned unchanged with a warning.
+    If a SQLite file exists with the line break in its name, it holds runs, so the address is returned unchanged with a
+    warning.
     """
     trimmed = address.rstrip("\r\n")
     if trimmed == address or is_server(address) or is_postgres(address):
@@ -116,15 +116,8 @@ def path_of(address: str) -> str:
     Raises:
         InvalidOptionError: the address does not seem to be meant as a file, so no file must be created for it.
     """
-    # Old releases only: 0.1 had an engine for Restate.
     if address.lower().startswith("restate:") and ("://" in address or not os.path.isfile(address)):
-        raise InvalidOptionError(
-            "url",
-            "restate: is no longer supported, but each member has a copy of its runs, by default "
-            ".osp/restate-HOST-PORT-NAMESPACE.db. Stop all members and use only one copy, the one with the highest "
-            "'SELECT version FROM replica' (or a file from 'osp backup' of the old release): open it as a database "
-            "file, or run 'osp move FILE postgresql://HOST/DATABASE'; see docs/upgrading-from-0.1.md",
-        )
+        raise InvalidOptionError("url", "restate: is not supported; see docs/upgrading.md#leave-restate")
     if driver := _SQLITE_WITH_DRIVER.match(address):
         return _reject_unexpanded_variables(_sqlalchemy_path(address[driver.end() :]))
     if "://" in address and not address.startswith("sqlite:"):

@@ -123,7 +123,6 @@ def _only_sleeps(state: RunState) -> bool:
 
 def _stored_periods(state: RunState) -> list[Period]:
     """Return the stored periods of the current attempt."""
-    # Old releases only: their workers begin an attempt without clearing the periods of the previous one.
     began_at = state.attempt_at or 0
     return [(since, until) for since, until in decode(state.active_periods or "[]") if since >= began_at]
 

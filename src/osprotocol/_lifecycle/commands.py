@@ -166,9 +166,9 @@ class Record(NamedTuple):
 
 
 class RequireFormat(NamedTuple):
-    """Raise the run's format, so that older workers leave the run alone. `epoch` is None outside its attempt."""
+    """Raise the run's format, so that workers without that format leave the run alone."""
 
-    epoch: int | None
+    epoch: int
     format: int
 
 

@@ -3,9 +3,8 @@
 A cron *rule* has five *fields*. A field is a comma-separated list of *terms*, such as ``1-5`` or ``*/15``, where 15 is
 the *step*.
 
-Workers of earlier releases must be able to read a stored rule, so `plain_fields` rewrites `?` and ranges that wrap
-around before a schedule is saved. `oversized_step` words the error for a common mistake. `ticks.py` evaluates the
-rules.
+A stored rule has one spelling, so `plain_fields` rewrites `?` and ranges that wrap around before a schedule is saved.
+`oversized_step` words the error for a common mistake. `ticks.py` evaluates the rules.
 """
 
 import re

@@ -34,7 +34,6 @@ def delegate(transition: Transition, command: Delegate) -> None:
     if request is None:
         return
     check_person(command.to)
-    # Old releases only: in a request of release 0.1, a name with "@" is a person and not a group.
     if request.at_sign != "person":
         check_not_group(command.to)
     # `answerable_request` also returns a closed approval, if the actor has voted on it.

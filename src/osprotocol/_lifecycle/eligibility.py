@@ -86,7 +86,7 @@ class Eligibility(NamedTuple):
         deputy_for: the absent users who have this person as their deputy.
         disabled: the users who may no longer answer, so that nobody may answer on their behalf either.
         no_self_approval: the users who may not approve a run that they started, unless the request names them.
-        is_at_user: old releases only: this person is a user of release 0.1 whose name begins with ``@``.
+        is_at_user: this person is a user whose name begins with ``@``.
         aliases: (account address, user name) pairs.
         denials: the users who cannot answer even with direct access to the database, each with the reason.
         is_alone: nobody else could approve this person's edit.
@@ -159,7 +159,7 @@ class _VoterSlots:
         self.names_by_person: dict[str, dict[str, str]] = {}
         """For each named approver's key, their spellings among the approvers, by `identity`. Usually there is one."""
         for name in self._approvers:
-            # Groups are left out. Old releases only: with another `at_sign`, "@ann" may be a person.
+            # Groups are left out. With another `at_sign`, "@ann" may be a person.
             if request.at_sign != "group" or not is_group(name):
                 self.names_by_person.setdefault(self._key(name), {})[identity(name)] = name
         self.reassigned = [delegation for delegation in self.rules.handed if delegation.reassigned]
@@ -219,7 +219,7 @@ class _VoterSlots:
         # A request without approvers is open to anyone.
         if not self._approvers or owner in self.names_by_person:
             return VoterSlot(name)
-        if self._request.at_sign == "person":  # Old releases only: a request of release 0.1 has no groups.
+        if self._request.at_sign == "person":  # Such a request has no groups.
             return DenialReason.NOT_NAMED
         for group in filter(is_group, self._approvers):
             if (owner, group_key(group)) in eligibility.memberships:
@@ -419,8 +419,7 @@ def verdict_of(
     rejections = len(counted) - approvals
     if approvals >= required:
         return "approved"
-    # Old releases only: a name that begins with "@" is a person if `at_sign` says so, or if it has voted other than
-    # through a group.
+    # A name that begins with "@" is a person if `at_sign` says so, or if it has voted other than through a group.
     people = approvers if at_sign == "person" else [slot_owner(vote) for vote in votes if not vote.get("group")]
     max_approvals = max_approvals_of(approvers, excluded, people)
     is_out_of_reach = max_approvals is not None and max_approvals - rejections < required

@@ -7,7 +7,6 @@ and the clients apply the same rule.
 
 from collections.abc import Iterable
 
-from osprotocol._lifecycle.compat.old_interrupts import is_position_of_interrupt
 from osprotocol._lifecycle.schema import without_type_mark
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode
@@ -21,18 +20,11 @@ def is_interrupt(request: Request | RequestState) -> bool:
     if not isinstance(request, RequestState):
         # `snapshot.py` has set this flag from the stored request, by the rule below.
         return request._is_interrupt
-    if not _is_from_interrupt(request):
+    if not request.is_from_interrupt:
         return False
     # The mark only says that a Python type reads the answer. Without it, the schema is empty if any value is accepted.
     schema = without_type_mark(decode(request.schema))
     return not schema or schema.get("type") == "boolean"
-
-
-def _is_from_interrupt(request: RequestState) -> bool:
-    """Return whether ``interrupt()`` opened the request. For rows of releases up to 0.4.0, its position decides."""
-    if request.is_from_interrupt is None:
-        return is_position_of_interrupt(request.position)
-    return request.is_from_interrupt
 
 
 def is_untyped_interrupt(request: Request) -> bool:

@@ -1,8 +1,8 @@
 """Reads and writes `RequestState.message`, the notes that people see beside a request.
 
 The message is one text, ``VETO. PROBLEM. RESTORED``, in which each part is optional (see `Notice`). `Notice.text` joins
-the parts, and `parse_notice` splits them again by their fixed wording. Earlier releases search for these sentences too,
-so none of them may change, and a veto must come first.
+the parts, and `parse_notice` splits them again by their fixed wording. Stored messages have these sentences, so
+none of them may change, and a veto must come first.
 
 A *veto* says that a timeout must not approve the request, because a person has rejected it before, or may have. It has
 two forms: `PLAIN_VETO`, and the longer text of `veto_after_rejection`. `_store/decisions.py` reads and passes on

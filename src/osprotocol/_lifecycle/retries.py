@@ -8,9 +8,7 @@ The failure is that of a step's try, or of a whole attempt (then ``step`` is Non
 ``since`` is the time of the first failure since the run's last progress. The last four are the fields of the latest
 `FailedTry` (`commands.py`). Replay does not read the column.
 
-Old releases only: workers up to 0.2.0 neither write nor clear the column, so it could go stale under them. It is
-therefore valid only while ``epoch`` equals the run's epoch, and each claim by a newer worker renews it with
-`retrying_after_claim`.
+The column is valid only while ``epoch`` equals the run's epoch. Each claim renews it with `retrying_after_claim`.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,8 @@
 """The rules of a request beyond its list of approvers: exclusions, delegations, escalation and reminders.
 
 They are stored in the column `RequestState.rules`, as JSON of the fields that differ from their defaults. Workers of
-earlier releases reject keys that they do not know, so they cannot read a request in which a new field is set. See
-`_REASSIGNED` for a way around that. `eligibility.py` applies the rules.
+the previous release reject keys that they do not know, so they cannot read a request in which a new field is set.
+`eligibility.py` applies the rules.
 """
 
 from functools import lru_cache
@@ -59,10 +59,7 @@ class Rules(NamedTuple):
 _DEFAULT = Rules()
 _DEFAULT_TEXT = "{}"
 _REASSIGNED = "\n"
-"""Appended to the stored `StoredDelegation.by` to mark a reassignment. Nobody can act under such a name.
-
-This is for the workers of release 0.1, which reject a separate field but ignore this character when they compare names.
-"""
+"""Appended to the stored `StoredDelegation.by` to mark a reassignment. Nobody can act under such a name."""
 
 
 def encode_rules(rules: Rules) -> str:

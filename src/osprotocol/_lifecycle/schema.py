@@ -100,7 +100,7 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
     strictness = Strictness.TYPE if schema.get(FROM_TYPE) is True else strictness
     validator, workload, _ = _compile(to_json(schema), is_from_type=strictness is Strictness.TYPE)
     if validator is None:
-        return ()  # Old releases only: they stored invalid schemas, and did not check values against them either.
+        return ()  # A stored schema that is invalid must not make its request unanswerable.
     sizes = sizes_by_depth(value)
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
     if _total_work(counts, sizes) > _MAX_WORK + _MAX_WORK_PER_PART * sum(sizes):
@@ -122,7 +122,7 @@ def _explain(
     """Return the problems of a value that the validator rejects; empty if none of them counts at this strictness."""
     can_explain = _can_explain(workload, sizes)
     if not can_explain and strictness is Strictness.SHAPE:
-        return ()  # Old releases only: they accepted such payloads, and their runs check them again on replay.
+        return ()  # A replay checks its stored payloads again, and they must not fail for their size.
     # The validator builds all errors before it yields one. So try a sample first: if every row of a long list has the
     # same mistake, the first rows show it.
     sample_problems = _problems_in_sample(value, validator, workload, strictness)

@@ -26,13 +26,13 @@ from osprotocol._values.problems import path_of
 class Strictness(Enum):
     """How much of a schema a value must satisfy.
 
-    ``WHOLE`` checks every keyword. ``SHAPE`` checks only what earlier releases checked, so that the values that they
-    stored still pass. ``TYPE`` also allows the conversions that pydantic makes, for values that a Python type validates
-    later.
+    ``WHOLE`` checks every keyword. ``SHAPE`` checks fewer, and must never become stricter, because a replay checks
+    stored values with it. ``TYPE`` also allows the conversions that pydantic makes, for values that a Python type
+    validates later.
     """
 
     WHOLE = "every keyword"
-    SHAPE = "types, fields, bounds and choices: what the releases checked"
+    SHAPE = "types, fields, bounds and choices"
     TYPE = "the shape, after the conversions that pydantic makes; the type itself has the last word"
 
 

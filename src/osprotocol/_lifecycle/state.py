@@ -45,10 +45,9 @@ class RequestState(NamedTuple):
         topic: the name and key of the message for which the code waits; None if people are asked.
         channels: a JSON list of the further channels, such as ``mcp``, through which votes are accepted.
         rules: JSON of the exclusions, delegations and escalation; see `rules.py`.
-        at_sign: what an approver such as ``@ann`` is, normally a ``group``. Old releases only: a ``person`` in requests
-            of release 0.1, which had no groups; ``either`` in later requests of that release's runs, whose code may or
-            may not have been updated.
-        is_from_interrupt: whether a graph's ``interrupt()`` asks. It is None if a release up to 0.4.0 wrote the row.
+        at_sign: what an approver such as ``@ann`` is: normally a ``group``, or else a ``person`` or ``either``. See
+            `_legacy/approvers.py`.
+        is_from_interrupt: whether a graph's ``interrupt()`` asks. None counts as False.
     """
 
     key: int
@@ -137,8 +136,8 @@ class RunState:
         head_start: it is queued as if it had waited this many microseconds longer.
         chapter: the number of the event with which its current chapter began, and not a count of chapters. Replay reads
             from there on.
-        limit_source: `OWN_LIMIT`, or a digest of the code that chose its `line`. It is None without a limit, and in
-            runs that an earlier release stored.
+        limit_source: `OWN_LIMIT`, or a digest of the code that chose its `line`. It is None without a limit, or if
+            that is unknown.
         when_full: what to do if its limit is full, ``cancel`` or ``replace``. It is stored only for a start in the
             application's transaction, because it then applies after the commit.
         trace_context: the parent of its spans, or the cause of a trace that has not begun; see `_tracing.contexts`.
@@ -149,14 +148,13 @@ class RunState:
         keep_us: how long after its end workers delete it.
         retrying: its last failed try, until it gets past that failure; see `retries.py`.
         started_in: the id of the run whose code, step or callback started it. Deleting that run changes the column.
-        has_declared_timeout: its timeout is from its workflow's decorator. Releases up to 0.4.0 do not record that.
+        has_declared_timeout: its timeout is from its workflow's decorator.
         has_timed_ancestor: an ancestor has a timeout on the active clock.
         children_paused_at: since when all its moving children have been paused, if a timeout depends on that.
         active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock.py`.
         start_functions: JSON of the names of the deciding callbacks that its start passed, such as ``should_retry``.
         saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while a block rolls back. None after the run's end.
         has_own_cleanup_timeout: its program has explicitly set a ``graceful_timeout_ms`` that equals the default.
-            Releases up to 0.5.0 do not record that.
         requests: its open requests, and the request that closed last. This is not a column, and must stay the last
             field.
     """
@@ -261,14 +259,14 @@ class RunState:
 
     @property
     def is_from_first_release(self) -> bool:
-        """Old releases only: whether release 0.1 started this run, or the run of which it is a retry or fork."""
+        """Whether the `_legacy` rules for 0.1 apply: it started this run, or the source of this retry or fork."""
         return len(self.input_digest) == _BARE_DIGEST_CHARACTERS
 
     @property
     def timer_at(self) -> int | None:
         """When the next timer is due, including the run's expiry and its deletion; None if there is no timer.
 
-        The column `due_at` omits those two timers, because older workers would clear it.
+        The column `due_at` omits those two timers, which have indexes of their own.
         """
         if self.ended_at is not None:
             # The only timer of a final run is its deletion, and without `keep_us` there is none.

@@ -98,7 +98,7 @@ def reason_to_wait(quota: Quota, taken: int, *, is_paused: bool) -> Reason:
 
 
 def queue_step(transition: Transition, command: QueueStep) -> None:
-    """Record that a try waits for its limit, and keep away older workers, which would execute the step at once."""
+    """Record that a try waits for its limit. The run's format tells readers to look for such waits."""
     transition.fence(command.epoch)
     transition.require_format(STEP_LIMITS)
     facts = {"limit": command.limit, "reason": command.reason}

@@ -133,7 +133,7 @@ def rule_text(rule: str | timedelta) -> str:
 
 
 def _plain_rule(text: str) -> str:
-    """Return a rule in its stored spelling, which earlier releases can read: ``every 1800`` for ``@every 30m``."""
+    """Return a rule in its stored spelling: ``every 1800`` for ``@every 30m``."""
     word, _, rest = text.partition(" ")
     if word.lower() not in ("every", "@every"):
         return text.lower() if text.startswith("@") else plain_fields(text)

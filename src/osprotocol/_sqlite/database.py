@@ -22,6 +22,7 @@ import apsw
 
 from osprotocol._foundation.clock import blocking_sleep, monotonic_s
 from osprotocol._foundation.platform import check_sqlite, system
+from osprotocol._store.old_interrupts import mark_old_interrupts
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import (
     CorruptDatabaseError,
@@ -35,7 +36,7 @@ from osprotocol.errors import (
     UntrustedDatabaseError,
 )
 
-SCHEMA_VERSION = 25
+SCHEMA_VERSION = 26
 SCHEMA = read_sql("_sqlite", "runs.sql") + read_sql("_sqlite", "books.sql")
 """The SQL that creates the current schema in a new file."""
 MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in range(2, SCHEMA_VERSION + 1)}
@@ -44,7 +45,9 @@ MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in
 MOVED_VERSION = 2**31 - 1
 """The schema version of a file whose runs `osp move` has moved elsewhere. The setting ``moved-to`` says where."""
 _FIRST_VERSION_WITH_BYTE_LOCKS = 3
-"""Old releases only: before this schema version, each worker locked a separate file, not a byte of the database."""
+"""Before this schema version, each worker locked a separate file, not a byte of the database."""
+_VERSION_WITH_INTERRUPTS = 26
+"""The schema version of which `mark_old_interrupts` is a part."""
 IN_USE_MESSAGE = "a process with an older osprotocol is using it; stop that process first"
 """The error text for an upgrade that a running worker of an older release prevents."""
 _APPLICATION_ID = 0x4F535052
@@ -446,6 +449,8 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
             else:
                 for number in range(version + 1, SCHEMA_VERSION + 1):
                     connection.execute(MIGRATIONS[number])
+                    if number == _VERSION_WITH_INTERRUPTS:
+                        mark_old_interrupts(connection.execute)
             connection.execute(f"PRAGMA application_id = {_APPLICATION_ID}; PRAGMA user_version = {SCHEMA_VERSION}")
             connection.execute("COMMIT")
         finally:
@@ -454,7 +459,7 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
 
 
 def _check_older_workers(path: Path) -> None:
-    """Old releases only: raise if a worker that uses lock files is alive, and otherwise delete those files.
+    """Raise if a worker that uses lock files is alive, and otherwise delete those files.
 
     Such workers and current ones would take each other for dead.
     """

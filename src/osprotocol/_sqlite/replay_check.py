@@ -90,7 +90,7 @@ def _copy_database(database: Path, copy: Path) -> None:
         copy_into(destination, database)
         # Migrate here, or the store would back the copy up and warn about the upgrade.
         migrate(destination, copy)
-        # Old releases only: the store would also warn about this table of the former Restate engine.
+        # The store would also warn about this table; see `warn_of_restate_copy`.
         destination.execute("DROP TABLE IF EXISTS replica")
 
 

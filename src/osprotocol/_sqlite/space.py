@@ -48,7 +48,7 @@ def release_free_pages(connection: apsw.Connection, path: Path, has_workers: Cal
 
 
 def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], bool]) -> None:
-    """Old releases only: rewrite a file that lacks incremental vacuum, to shrink it and turn that mode on.
+    """Rewrite a file that lacks incremental vacuum, to shrink it and turn that mode on.
 
     Do nothing if less than a quarter of the file is free, and only warn if the rewrite would block workers too long.
     """

@@ -53,10 +53,10 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
 
     def prepare(version: int) -> None:
         nonlocal old_version, copy
-        workers = connection.execute("SELECT key FROM workers").fetchall()
+        workers = connection.execute("SELECT key, name FROM workers").fetchall()
         # A live worker must be of an older release, because a current one would have upgraded the file.
-        if any(locks.is_alive(key) for (key,) in workers if isinstance(key, int)):
-            raise EngineError(str(path), IN_USE_MESSAGE)
+        if names := [name for key, name in workers if isinstance(key, int) and locks.is_alive(key)]:
+            raise EngineError(str(path), f"{IN_USE_MESSAGE} (HOST:PID): {', '.join(names)}")
         old_version = version
         if os.environ.get(_WITHOUT_COPY_VARIABLE) != "1":
             copy = _keep_copy(connection, file, version)
@@ -155,7 +155,7 @@ def _discard_copy(connection: apsw.Connection, copy: Path, version: int) -> None
 
 
 def warn_of_restate_copy(connection: apsw.Connection, path: Path) -> None:
-    """Old releases only: warn if the file is a replica that the Restate engine of early 0.1 releases left behind.
+    """Warn if the file is a replica that the Restate engine of 0.1 left behind.
 
     Each member of such a cluster kept a complete copy of all runs, so using several copies would execute steps twice.
     """
@@ -165,6 +165,6 @@ def warn_of_restate_copy(connection: apsw.Connection, path: Path) -> None:
         _log.warning(
             "%s: this is one member's copy of the Restate ledger %s, at version %s. Use only one copy, the one with "
             "the highest version, and stop all members first: every copy in use executes the same steps again. "
-            "See docs/upgrading-from-0.1.md.",
+            "See docs/upgrading.md#leave-restate.",
             path, source, version,
         )  # fmt: skip

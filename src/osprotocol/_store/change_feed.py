@@ -2,7 +2,7 @@
 
 A *watcher* (`WriteWatcher`) is a file descriptor that becomes readable when another process commits, which is called a
 *signal*. On PostgreSQL the watcher is *exact*: every commit is signaled. On SQLite a commit may lack its signal,
-because its writer is an older release or has died, so the feed also has to poll while anyone writes.
+because its writer has died, so the feed also has to poll while anyone writes.
 
 `_engine/change_router.py` owns the feed. It and the engine call `ensure_active` when something begins to need changes.
 The store's `change_filter` knows whether anything does (`is_interested`): a worker, a subscriber or a run's handle. The

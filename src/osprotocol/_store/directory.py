@@ -214,7 +214,6 @@ def eligibility_of(
     return _eligibility_of_users(query, user_by_name, workflow)._replace(
         deputy_for=frozenset(map(name_key, absent)),
         no_self_approval=no_self_approval,
-        # Old releases only: a user of release 0.1 may have a name that begins with "@", like a group.
         is_at_user=user is not None and is_group(user.name),
     )
 

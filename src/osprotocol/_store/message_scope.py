@@ -135,7 +135,7 @@ class _ScopeFinder:
             return MessageScope(since, tuple(map(BoundedKey._make, inherited)))
         if (source := transaction.find(origin["runId"])) is not None:
             return source
-        # Old releases only: they deleted a source without storing the scope, so fall back to the chain's first run.
+        # The source was deleted and left no scope, so the chain's first run stands in.
         first = transaction.find(run.seed) or run
         return self._of_first(transaction, first, run.parent or first.parent)
 

@@ -26,7 +26,7 @@ from osprotocol.protocol._pauses import PauseKind
 CONFIRMED_PAUSES_KEY = " pauses"
 """The key under which a worker reports the `Pauses.version` that it obeys, in the JSON of its column ``accepts``.
 
-The keys there are normally names of workflows, and the leading space keeps this one apart. Older releases read it too.
+The keys there are normally names of workflows, and the leading space keeps this one apart.
 """
 
 

@@ -39,8 +39,8 @@ _SHARED_FILES = (
 DEATHS = "deaths & 1023"
 """SQL for how many workers in a row have died while they executed a run: the low bits of the column ``deaths``.
 
-On PostgreSQL, the other bits hide a run from old workers (version_8.sql). The text must begin with the column, because
-`current_run_columns` puts a table's name before it.
+On PostgreSQL, the other bits hide a run from workers that lack its format (version_8.sql). The text must begin with the
+column, because `current_run_columns` puts a table's name before it.
 """
 _LARGE_REQUEST_COLUMNS = ("payload", "schema", "answer")
 """The large columns of a request. The placeholder ``{questions}`` selects NULL in their place."""
@@ -207,7 +207,7 @@ def load_queries(
             "NULL" if column in _LARGE_REQUEST_COLUMNS else f"q.{column}" for column in REQUEST_COLUMNS
         ),
         "{schedules}": ", ".join(Schedule._fields),
-        # A stored workflow name may end in spaces (`NEWER`), which hide the schedule from older workers.
+        # A stored workflow name may end in spaces (`NEWER`).
         "{schedules_read}": ", ".join(Schedule._fields).replace("workflow", f"rtrim(workflow, '{NEWER}')"),
         "{schedules_values}": ", ".join("?" * len(Schedule._fields)),
         "{schedules_taken}": ", ".join(f"{column} = excluded.{column}" for column in Schedule._fields[1:]),

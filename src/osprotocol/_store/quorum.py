@@ -273,7 +273,6 @@ class Roster:
                 yield f"{name} is excluded"
             elif user is None and isinstance(slot, VoterSlot) and self._has_approvers and not is_group(name):
                 yield f"{name} is not a user"
-        # Old releases only: requests of release 0.1 had no groups, so there a name with "@" is a person.
         if request.at_sign != "person":
             for group in filter(is_group, decode(request.approvers)):
                 yield from self._shortage_reasons_in_group(request, workflow, group)
@@ -316,7 +315,7 @@ def _missing_answers(request: RequestState) -> int:
 def _people_in(request: RequestState) -> list[str]:
     """Return the request's approvers that may be people, as opposed to groups.
 
-    Only if `at_sign` is ``group``, as it is in all but old requests, is a name such as ``@finance`` surely a group.
+    Only if `at_sign` is ``group`` is a name such as ``@finance`` surely a group.
     """
     return [name for name in decode(request.approvers) if request.at_sign != "group" or not is_group(name)]
 

@@ -49,7 +49,7 @@ class BackupMarker(TypedDict):
     Attributes:
         of: the database of which this is a backup.
         at: when the backup began.
-        newest: the latest change of an unfinished run in the backup. Old releases may omit it.
+        newest: the latest change of an unfinished run in the backup, if that is known.
         held: how many runs have been held so far.
         after: the key of the last run that has been checked; 0 at first.
     """
@@ -108,7 +108,7 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
     # This is the first batch, so do the work that is needed only once.
     if not marker["after"]:
         transaction.execute("put_setting", _PERIOD_SETTING, encode({**marker, "until": transaction.now}))
-        _warn_open_requests(transaction.execute, marker)  # an earlier release may have made the backup
+        _warn_open_requests(transaction.execute, marker)  # in case the backup lacks the warnings
         transaction.execute("delete_all_checkpoints")  # the original may have undone their work since
     # These are the next unfinished runs by key, of those that were created before the backup ended.
     keys = transaction.keys("under_way", marker["after"], _end_of_backup(marker), _BATCH_SIZE)

@@ -54,7 +54,7 @@ def _newest_retry(rows: Callable[..., list[tuple[Any, ...]]], state: RunState) -
 def add_note(error: RunError, note: str) -> None:
     """Append a note to an error's text.
 
-    In an `InvalidTransitionError` the note becomes part of the field `advice`, so that older clients, which build the
+    In an `InvalidTransitionError` the note becomes part of the field `advice`, so that HTTP clients, which build the
     text from the fields, show it too.
     """
     if note and isinstance(error, InvalidTransitionError):

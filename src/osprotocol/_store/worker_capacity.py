@@ -33,9 +33,9 @@ class WorkerCapacity(NamedTuple):
 
     @classmethod
     def parse(cls, text: str | None) -> WorkerCapacity | None:
-        """Return the capacity in the column's text; None if an earlier release left it empty, or it is damaged.
+        """Return the capacity in the column's text; None if it is empty or damaged.
 
-        Every field is required, so a new field must be made optional here, or the rows of older workers become None.
+        Every field is required, so a new field must be made optional here, or the previous release's rows become None.
         """
         stored = decode_or(text or "{}", dict, {})
         try:

@@ -65,7 +65,7 @@ def _active_queues(worker: WorkerInfo, record: WorkerRecord) -> list[dict[str, A
     """Return a worker's answer to `active_queues`."""
     if record.is_stopping:
         return []
-    # Old releases only: a worker of 0.4.0 has stored no description, only the names of its queues.
+    # A worker that has only just joined has stored the names of its queues, but no description yet.
     if record.celery is None:
         return [Queue(name, name, name).as_dict(recurse=True) for name in worker.queues if name != BRIDGE_QUEUE]
     return record.celery["active_queues"]
@@ -74,7 +74,7 @@ def _active_queues(worker: WorkerInfo, record: WorkerRecord) -> list[dict[str, A
 def _registered_tasks(worker: WorkerInfo, record: WorkerRecord, with_builtins: bool) -> list[str]:
     """Return a worker's answer to `registered`: the names of its Celery tasks."""
     if record.celery is None:
-        # Old releases only: without a description, use the worker's workflows, except those that send periodic tasks.
+        # Without a description, use the worker's workflows, except those that send periodic tasks.
         names = [name for name in worker.workflows if not name.startswith("beat.")]
     else:
         names = record.celery["registered"]

@@ -49,7 +49,6 @@ async def a_cancelled_item_of_a_map_has_its_reason(h):
     await request.reject("duplicate")
     with pytest.raises(RunError, match=r"'R-1': cancelled: .*duplicate"):
         await execution.result
-    assert "run.format-raised" in [event.type async for event in execution.events()]  # 0.4.0 has another text
 
 
 @scenario(5)

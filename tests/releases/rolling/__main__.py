@@ -27,6 +27,8 @@ async def main(url):
                     async with await psycopg.AsyncConnection.connect(url.partition("?")[0]) as connection:
                         run = await flows.plain.with_options(connection=connection).start(False)
                     await run.result
+                case ["schedule", name]:
+                    await client.schedule(name, "@yearly", flows.plain.with_options(queue="default").create_run(False))
                 case ["prune"]:
                     await client.prune(older_than=timedelta(0))
                 case ["evict", worker_id]:

@@ -1,24 +1,15 @@
-"""Workflows whose runs have the newest format once today's worker has begun them."""
+"""Workflows that say which release has executed them."""
 
 import asyncio
-from dataclasses import dataclass
 from datetime import timedelta
 
 import osprotocol
-from osprotocol import ApprovalConfig, Context, Retry, step, workflow
+from osprotocol import ApprovalConfig, Context, step, workflow
 
+IS_OLD_WORKER = __package__ == "rolling"
 BROKEN = set()
-REFUND_MAY_END: dict[str, asyncio.Event] = {}
 LABEL_MAY_END: dict[str, asyncio.Event] = {}
 DAY = timedelta(days=1)
-_HAS_STEP_LIMITS = hasattr(getattr(osprotocol, "RetryLater", None), "pause_limit")
-_HAS_CHECKPOINTS = hasattr(getattr(osprotocol, "CurrentStep", None), "save_checkpoint")
-
-
-def store_something_new(ctx):
-    from osprotocol._lifecycle.formats import NEWEST_FORMAT
-
-    ctx._attempt.write_buffer.require_format(NEWEST_FORMAT)
 
 
 @step
@@ -35,9 +26,8 @@ async def plain(ctx: Context, asks: bool) -> str:
     return await ctx.step(release)
 
 
-@workflow(name="rolling.modern")
-async def modern(ctx: Context, wait: str) -> str:
-    store_something_new(ctx)
+@workflow(name="rolling.waiting")
+async def waiting(ctx: Context, wait: str) -> str:
     if wait == "approval":
         await ctx.wait_for_approval("Continue?", config=ApprovalConfig(timeout_ms=DAY))
     elif wait == "message":
@@ -54,61 +44,38 @@ async def drawing(ctx: Context) -> str:
     return str(drawn)
 
 
-@workflow(name="rolling.parent", retry=Retry(attempts=1, delay_ms=1))
-async def parent(ctx: Context) -> list[str]:
-    try:
-        result = await ctx.run(modern, "nothing")
-    finally:
-        await ctx.wait_for_message("go")
-    return [result, await ctx.step(release)]
-
-
 @workflow(name="rolling.edited", version=osprotocol.__version__)
-async def edited(ctx: Context, is_modern: bool) -> str:
-    if is_modern:
-        store_something_new(ctx)
+async def edited(ctx: Context) -> str:
     await (ctx.sleep(DAY) if "code" in BROKEN else ctx.step(release))
     await ctx.wait_for_message("go")
     return await ctx.step(release)
 
 
-async def refund(run_id: str) -> None:
-    if "refund" in BROKEN:
-        raise ConnectionError("down")
-    await REFUND_MAY_END.setdefault(run_id, asyncio.Event()).wait()
-
-
-@workflow(name="rolling.order")
-async def order(ctx: Context) -> None:
+@workflow(name="rolling.booked")
+async def booked(ctx: Context) -> None:
     async with ctx.saga() as saga:
-        saga.undo(refund, ctx.id)
+        saga.undo(release)
+        await ctx.wait_for_message("go")
         raise ValueError("out of stock")
 
 
 async def print_label(run_id: str, is_slow: bool) -> str:
-    if is_slow and _HAS_STEP_LIMITS:
+    if is_slow and not IS_OLD_WORKER:
         await LABEL_MAY_END.setdefault(run_id, asyncio.Event()).wait()
     return osprotocol.__version__
 
 
 @workflow(name="rolling.shipping")
 async def shipping(ctx: Context, carrier: str, is_slow: bool) -> str:
-    """The deploy of today's worker has given its step a limit."""
-    options = {"limit": osprotocol.Limit(1, name=carrier)} if _HAS_STEP_LIMITS else {}
-    return await ctx.step(step(**options)(print_label), ctx.id, is_slow)
+    return await ctx.step(step(limit=osprotocol.Limit(1, name=carrier))(print_label), ctx.id, is_slow)
 
 
 async def load_orders() -> list[str | None]:
-    """Return who has finished, and from which checkpoint. The deploy of today's worker has added the checkpoint."""
-    if not _HAS_CHECKPOINTS:
-        return [osprotocol.__version__, None]
+    """Return who has finished, and from which checkpoint."""
     current = osprotocol.current_step()
-    if "load hangs" in BROKEN:
-        current.save_checkpoint("half")
-        await asyncio.Event().wait()
     if "load" in BROKEN:
         current.save_checkpoint("half")
-        raise ConnectionError("down")
+        await asyncio.Event().wait()
     return [osprotocol.__version__, current.checkpoint]
 
 
@@ -117,36 +84,7 @@ async def loading(ctx: Context) -> list[str | None]:
     return await ctx.step(load_orders)
 
 
-@workflow(name="rolling.loading-twice", retry=Retry(1, delay_ms=DAY, max_delay_ms=None))
-async def loading_twice(ctx: Context, cleans_up: bool) -> list[str | None]:
-    """After a failure, it waits for a message, so that another worker can execute the cleanup."""
-    try:
-        return await ctx.step(load_orders)
-    except Exception:
-        await ctx.wait_for_message("go")
-        if cleans_up:
-            await ctx.step(release)
-        raise
-
-
-@dataclass
-class Deposit:
-    amount: int
-
-
-@dataclass
-class Withdraw:
-    amount: int
-
-
-@workflow(name="rolling.booking")
-async def booking(ctx: Context, command: Deposit | Withdraw) -> str:
-    return type(command).__name__
-
-
-if hasattr(osprotocol, "task"):
-
-    @osprotocol.task(name="rolling.importing")
-    async def importing(rows: list[dict]) -> str:
-        rows.clear()
-        return await release()
+@osprotocol.task(name="rolling.importing")
+async def importing(rows: list[dict]) -> str:
+    rows.clear()
+    return await release()

@@ -61,11 +61,11 @@ async def test_a_fenced_attempt_records_nothing():
         rig.journal.record(OUTCOME)
 
 
-async def test_a_marker_is_recorded_once_and_after_its_format():
+async def test_a_marker_is_recorded_once():
     rig = Rig()
     for _ in range(2):
         rig.journal.mark("1", CountedGeneratedValues())
-    assert rig.sent == ["RequireFormat", "patch.taken"]
+    assert rig.sent == ["patch.taken"]
 
 
 async def test_the_last_deferred_write_precedes_the_first_new_record():

@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from osprotocol import current_step, testing, workflow
-from osprotocol._lifecycle.formats import SAFE_RECOVERY
 
 
 class Payouts:
@@ -62,10 +61,9 @@ async def test_jobs_that_begin_in_another_order_after_a_crash_keep_their_keys(tm
     [(unkeyed, 2), (lambda ctx, work, name: ctx.host(work, key=name), 0), (lambda ctx, work, name: work, 0)],
     ids=["unkeyed", "keyed", "step"],
 )
-async def test_only_an_unkeyed_job_costs_a_record_which_keeps_older_workers_away(job, records):
+async def test_only_an_unkeyed_job_costs_a_record(job, records):
     payouts = Payouts(job)
     payouts.is_bank_up.set()
-    async with testing.connect() as client:
+    async with testing.connect():
         run = await payouts.flow.start()
         assert [event.type async for event in run.events()].count("patch.taken") == records
-        assert ((await client._engine.find(run.id)).format >= SAFE_RECOVERY) == bool(records)

@@ -9,10 +9,8 @@ import pytest
 
 from osprotocol import Retry, step, testing
 from osprotocol._lifecycle import decide
-from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.saga_records import THREAD_ABANDONED, THREAD_ENDED
 from osprotocol._runtime.operations.sagas.abandoned import AbandonedBlocks
-from osprotocol._runtime.operations.steps import abandoned_threads
 from osprotocol._store.transaction import Transaction
 from osprotocol.errors import StepFailedError, StoreError, TerminalError
 from tests.runtime.connected import connected
@@ -157,20 +155,6 @@ async def test_the_run_can_be_retried_afterward(client):
     thread_may_end.set()
     await run.wait()
     assert await (await run.retry()).wait() == "completed"
-
-
-async def test_a_new_worker_continues_a_rollback_that_an_earlier_release_has_left(monkeypatch):
-    async with testing.connect(autojump=False, always_park=True) as client:
-        with monkeypatch.context() as earlier:
-            earlier.setattr(decide, "NEWEST_FORMAT", SAGAS)
-            earlier.setattr(abandoned_threads.c, "WakeRollback", type("Nothing", (decide.c.TimerDue,), {}))
-            run = await asking_about_a_thread(client)
-            thread_may_end.set()
-            async for event in run.events():
-                if event.type == "saga.thread-ended":
-                    break
-        async with testing.connect(beside=client):
-            await assert_ended_by_itself(client, run, ["charge", "ship", "refund"])
 
 
 @connected

@@ -92,14 +92,6 @@ async def test_an_idle_worker_is_blocked_when_its_rare_heartbeat_is_late(seconds
         assert [level for level, _ in await findings(made)] == levels
 
 
-async def test_an_idle_worker_of_an_earlier_release_is_not_blocked() -> None:
-    """It writes no heartbeats."""
-    async with server_and_worker(is_busy=False) as (made, _):
-        older = ("old", "host:1", 0, 0, "{}")
-        await made.client._engine.writer.execute(lambda transaction: transaction.rows("add_worker", *older))
-        assert [one.problem for one in await made.client.workers()] == [None, None]
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(("limit", "level"), [(1, "note"), (0, "bad")])
 async def test_abandoned_threads_are_reported(limit, level, monkeypatch) -> None:

@@ -108,7 +108,7 @@ class Quotas:
         deployed code.
         """
         policy = parse_policy(run.policy)
-        # `OWN_LIMIT` marks a limit that was passed with the start. None is no limit, or a run of an old release.
+        # `OWN_LIMIT` marks a limit that was passed with the start. Without a source, the stored numbers apply.
         if run.limit_source in (None, OWN_LIMIT):
             return policy.quota
         if run.workflow not in self._deployed_by_workflow:
@@ -124,7 +124,7 @@ def rows_in(transaction: Transaction) -> RowsFunction:
 
 def lock(transaction: Transaction, queue: str) -> None:
     """Keep other processes from changing the slots of a queue and its side queue until the transaction ends."""
-    # Workers of earlier releases take the same lock, so its name must not change.
+    # Workers of the previous release take the same lock, so its name must not change.
     transaction.lock(f"line {main_queue(queue)}")
 
 

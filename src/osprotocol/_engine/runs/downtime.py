@@ -21,8 +21,7 @@ class WorkerLifetime(NamedTuple):
             the shutdown.
         status: ``alive`` while the worker is registered, which it still is just after a crash; ``stopped`` after a
             shutdown; otherwise ``dead`` or ``evicted``.
-        ended_at: when its runs were released for other workers; None until then. Releases up to 0.4.0 do not record
-            that.
+        ended_at: when its runs were released for other workers; None until then, or if that is unknown.
     """
 
     peer: Peer

@@ -220,7 +220,7 @@ def _delete_runs(transaction: Transaction, deleted: set[int]) -> None:
     key_rows = [(key,) for key in keys]
     for query in _DELETE_QUERIES:
         transaction.execute_many(query, key_rows)
-    # Old releases only: their processes may have ended the runs, and left the steps in the queues of limits.
+    # A stale wait stays in its limit's queue until it is next, but must not outlive its run.
     transaction.execute_many("delete_step_waits", ((run.key,) for run in runs if run.format >= STEP_LIMITS))
     transaction.execute_many("move_starts", sorted(heir_by_id.items()))
     for query in _ERASE_QUERIES:

@@ -85,8 +85,7 @@ def shown_checkpoints(
 def stored_checkpoints(reader: Reader, run: RunState) -> list[CheckpointRow]:
     """Return the checkpoint rows of a run's current chapter, whether valid or not; no rows if they are damaged.
 
-    A worker of an earlier release does not delete the rows of finished work, so the rows of completed runs and of
-    earlier chapters are filtered out here.
+    A row may be out of date, so those of completed runs and of earlier chapters are left out.
     """
     if run.status is RunStatus.COMPLETED:
         return []

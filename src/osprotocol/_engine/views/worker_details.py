@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import to_datetime
-from osprotocol._runtime.peers import Definition, definitions_in, imported_definitions_in
+from osprotocol._runtime.peers import Definition, imported_definitions_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.worker_capacity import WorkerCapacity
 
@@ -41,12 +41,9 @@ def read_worker_details(reader: Reader) -> dict[str, WorkerDetails]:
     """Return by id the details of the workers that the engine lists: all live workers, and the newest of the others."""
     details_by_worker = {}
     for row in reader.rows_for_display("worker_details", (limits.PAGE_SIZE,)):
-        worker_id, workflows, accepts, capacity, stopped_at, ended_at = row
-        # Old releases only: a row may lack ``accepts``, which lists all imported workflows. `served` then has
-        # stand-ins.
-        _, served = definitions_in(workflows, accepts)
+        worker_id, accepts, capacity, stopped_at, ended_at = row
         details_by_worker[worker_id] = WorkerDetails(
-            definition_by_workflow=served | imported_definitions_in(accepts),
+            definition_by_workflow=imported_definitions_in(accepts),
             capacity=WorkerCapacity.parse(capacity),
             is_stopping=stopped_at is not None,
             ended_at=None if ended_at is None else to_datetime(ended_at),

@@ -86,11 +86,8 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
         status = "dead" if stopped_at is None else "stopped"
     queue_names, selected, child_workflows = _sorted_names(workflows, accepts, queues)
     is_working = status == "alive" and stopped_at is None
-    # Old releases only: such a worker leaves the count of abandoned threads empty, and sends no heartbeats while it is
-    # idle.
-    is_silent_by_design = abandoned_threads is None and not run_count
     # This is None unless the heartbeat is overdue, which shows that the worker's event loop is blocked.
-    blocked_since = silent_since(seen_at, holds_since, now) if is_working and not is_silent_by_design else None
+    blocked_since = silent_since(seen_at, holds_since, now) if is_working else None
     abandoned_threads = (abandoned_threads or 0) if status == "alive" else 0
     return WorkerInfo(
         id=worker_id,

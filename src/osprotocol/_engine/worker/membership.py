@@ -180,11 +180,10 @@ class Membership:
         self._worker.parent_clocks.correct_all()
         self._worker.claimer.on_joined()
         self._worker.on_joined()
-        # This worker may bring code for which runs, messages, limited steps or rollbacks have been waiting.
+        # This worker may bring code for which runs, messages or limited steps have been waiting.
         resume_stopped_runs(self._worker)
         wake_for_messages(self._worker)
         self._worker.step_limits.recheck_queues()
-        self._writer.execute_nowait(waiting_rollbacks.wake_after_upgrade)
         self._schedule_check()
 
     async def add_celery(self, description: dict[str, Any], is_silent: Callable[[], bool]) -> None:

@@ -89,7 +89,7 @@ class System(Protocol):
         """Return whether a file name is reserved for a device in every folder, as ``NUL`` is on Windows."""
 
     def has_record_lock(self, file: Path) -> bool:
-        """Return whether another process has a POSIX lock on a file, as the workers of old releases do."""
+        """Return whether another process has a POSIX lock on a file."""
 
     def sync_folder(self, folder: Path) -> None:
         """Flush a folder's entries to disk. Syncing a file does not make its name survive a power cut."""

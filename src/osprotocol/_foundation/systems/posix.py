@@ -165,7 +165,7 @@ def is_device_name(name: str) -> bool:
 
 
 def has_record_lock(file: Path) -> bool:
-    """Old releases only: return whether another process has a POSIX lock on a file, as their workers do."""
+    """Return whether another process has a POSIX lock on a file."""
     import fcntl
 
     with file.open("r+b") as opened:

@@ -29,6 +29,7 @@ from psycopg.types.numeric import Int8Dumper
 from psycopg.types.string import StrDumper
 
 from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.version import __version__
 from osprotocol._postgres.connections.address import ESCAPING_ADVICE, Address
 from osprotocol._postgres.connections.arrays import (
     NUL_REPLACEMENT,
@@ -58,7 +59,7 @@ _DEFAULT_PARAMETERS: dict[str, Any] = {
     "keepalives_interval": 3,
     "keepalives_count": 3,
     "tcp_user_timeout": 15_000,
-    "fallback_application_name": "osprotocol",
+    "fallback_application_name": f"osprotocol {__version__}",
 }
 """The defaults of libpq's connection parameters. The URL can override them."""
 _GROWTH_CHECK_S = 0.1

@@ -210,7 +210,7 @@ def read_alerts(fetch: Query, address: str) -> Alerts:
 
 def update_alerts(transaction: Transaction, address: str, change: Callable[[Alerts], Alerts]) -> None:
     """Apply `change` to the stored alerts of a destination, under a lock, and delete the setting if none remain."""
-    # Servers of earlier releases take the lock by this name too.
+    # Servers of the previous release take the lock by this name too.
     transaction.lock("episodes")
     if alerts := change(read_alerts(transaction.rows, address)):
         fields_by_key = {key: list(alert) for key, alert in alerts.items()}

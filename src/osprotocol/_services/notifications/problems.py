@@ -67,5 +67,4 @@ def alerts_setting(address: str) -> str:
 
 def forget(transaction: Transaction, address: str) -> None:
     """Delete the record of the incidents that a destination knows. `address` is the `Destination.id`."""
-    # Old releases only: up to 0.3.0, the setting was called "problems <address>".
-    transaction.execute_many("forget_setting", [(alerts_setting(address),), (f"problems {address}",)])
+    transaction.execute("forget_setting", alerts_setting(address))

@@ -77,7 +77,7 @@ GROUP BY line;
 UPDATE workers SET limits = ?2 WHERE key = ?1 AND coalesce(limits, '') <> ?2;
 
 -- name: limits_of_workers
-SELECT status, coalesce(accepts, workflows), limits FROM workers WHERE limits IS NOT NULL ORDER BY key;
+SELECT status, accepts, limits FROM workers WHERE limits IS NOT NULL ORDER BY key;
 
 -- name: code_of_workers
 SELECT status, accepts FROM workers ORDER BY key;

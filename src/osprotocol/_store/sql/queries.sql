@@ -161,7 +161,7 @@ SELECT w.key, w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.ac
 FROM workers w WHERE w.status = 'alive' OR w.key IN (SELECT key FROM workers ORDER BY key DESC LIMIT ?) ORDER BY w.key DESC;
 
 -- name: worker_details
-SELECT id, workflows, accepts, capacity, stopped_at, ended_at FROM workers w
+SELECT id, accepts, capacity, stopped_at, ended_at FROM workers w
 WHERE w.status = 'alive' OR w.key IN (SELECT key FROM workers ORDER BY key DESC LIMIT ?);
 
 -- name: runs_of_worker

@@ -1,13 +1,14 @@
-"""Old releases only: recognizes the interrupts of 0.2.0 to 0.4.0, whose rows lack `is_from_interrupt`.
+"""A migration for both stores: sets `is_from_interrupt` in the requests that 0.2.0 to 0.4.0 opened.
 
 Those releases opened the request of a graph's ``interrupt()`` directly inside ``ctx.host(key="interrupt ROUND")``, and
 the branch number of such a call is a digest of its key. Nothing else distinguishes these requests from a user's input,
 and a digest cannot be reversed. So this module computes the branch numbers of all likely calls, once.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from hashlib import sha256
+from typing import Any
 
 from osprotocol._lifecycle.positions import HOSTED, group_of, host_of
 
@@ -16,10 +17,23 @@ _MAX_INTERRUPTS = 5_000
 
 An interrupt beyond it is not recognized, and stays a plain input.
 """
+_UNMARKED_INPUTS = """
+SELECT key, position FROM requests WHERE kind = 'input' AND is_from_interrupt IS NULL
+AND run /* probed */ IN (SELECT key FROM runs WHERE /* indexed */ (ended_at IS NULL))
+"""
 
 
-def is_position_of_interrupt(position: str | None) -> bool:
-    """Return whether a request at this position was opened for an ``interrupt()``."""
+def mark_old_interrupts(execute: Callable[[str, tuple[Any, ...]], Iterable[Any]]) -> None:
+    """Mark the interrupts of the unfinished runs. Those of ended runs take no answer, and stay plain inputs.
+
+    `execute` returns the rows of SQL with ``?`` placeholders. This can be repeated.
+    """
+    for key, position in list(execute(_UNMARKED_INPUTS, ())):
+        if _is_position_of_interrupt(position):
+            execute("UPDATE requests SET is_from_interrupt = 1 WHERE key = ?", (key,))
+
+
+def _is_position_of_interrupt(position: str | None) -> bool:
     host = group_of(position or "")
     # `host` is the position of the `ctx.host` around the request. It ends in BRANCH.OPERATION, and is itself inside an
     # outer `ctx.host`, which `host_of` finds.

@@ -1,1 +1,0 @@
-"""Code that is needed only for the requests that earlier releases stored."""
