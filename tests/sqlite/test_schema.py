@@ -74,7 +74,7 @@ ALLOWED_SCANS = {
     "count_late": "likewise, when metrics are asked for",
     "all_notifications": "a row for each address that an open request has; all of them are compared",
     "stop_webhooks": "all of them, in a copy",
-    "asking_rollbacks": "only the index of open attention, when a worker joins or is gone",
+    "asking_rollbacks": "only the index of open attention, when a worker is gone",
     "stopped_runs": "only the index of open attention, when a worker joins",
     "whole_audit": "verifying all of it, in a thread",
     "whole_audit_texts": "likewise",
@@ -168,7 +168,7 @@ def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str, fu
 def test_every_query_is_used() -> None:
     """A query that nothing names is dead."""
     source = Path(database.__file__).parents[1]
-    packages = ("_store", "_engine", "_runtime", "_services", "_sqlite")
+    packages = ("_store", "_engine", "_legacy", "_runtime", "_services", "_sqlite")
     code = "".join(path.read_text(encoding="utf-8") for one in packages for path in source.glob(f"{one}/**/*.py"))
     assert [name for name in QUERIES if f'"{name}"' not in code] == []
 

@@ -23,10 +23,11 @@ from osprotocol._engine.runs import retention
 from osprotocol._engine.views.prunable_runs import count_and_ids, last_prunable_key, prunable_keys
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import from_datetime
+from osprotocol._legacy.starters import seeds_in_start_records
 from osprotocol._store import message_scope
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import IN_PAST_CHAPTER
-from osprotocol._values.json import decode_or, encode
+from osprotocol._values.json import encode
 from osprotocol.engine import Filter, acting
 from osprotocol.protocol._pruning import KeptReason, Remaining
 
@@ -193,15 +194,7 @@ def _started_by(reader: Reader, keys: Sequence[int]) -> list[_StartedRun]:
     family = _rows_for_each(reader, "family", keys)
     # The seeds of the runs that name a member of the family as their starter.
     seeds = _rows_for_each(reader, "seeds_started_in", [run_id for _, run_id, _ in family])
-    # Old releases only: up to 0.3.0, a run's starter is not stored, so also read the journal records of `ctx.start`. A
-    # record with "existed" belongs to a start that joined an existing run.
-    records = [
-        decode_or(record_json, dict, {})
-        for (record_json,) in _rows_for_each(reader, "starts_by", [key for key, *_ in family])
-    ]
-    seeds += _rows_for_each(
-        reader, "seed_of_run", [record.get("runId", "") for record in records if "existed" not in record]
-    )
+    seeds += seeds_in_start_records(partial(_rows_for_each, reader), [key for key, *_ in family])
     # Each original run with its retries and forks, as rows of key, id, end time and parent.
     runs = _rows_for_each(reader, "runs_from_or_of_seed", sorted({seed for (seed,) in seeds}))
     return [_StartedRun(key, ended_at) for key, _, ended_at, parent in runs if parent is None]

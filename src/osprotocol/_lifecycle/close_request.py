@@ -11,9 +11,9 @@ the code or asks for more budget. A gate also pauses the run's descendants.
 from typing import Any
 
 from osprotocol._foundation import limits
+from osprotocol._legacy.mismatches import tried_codes
 from osprotocol._lifecycle import completion, edits
 from osprotocol._lifecycle.commands import Cancel, RejectAnswer, TryNewCode
-from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._lifecycle.holds import RESTORED, attention_for
 from osprotocol._lifecycle.notices import with_problem
 from osprotocol._lifecycle.pauses import propagate_pause

@@ -26,6 +26,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.invisible import strip_invisible
+from osprotocol._legacy.approvers import was_approved_by_its_editor
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode, encode, reads_stored
@@ -341,9 +342,7 @@ def required_approvals_of(request: RequestState) -> int:
         return request.required
     if request.required > 1:
         return request.required
-    # Old releases only: the editor could approve alone, and such a request keeps its count.
-    was_approved_alone = request.status == "approved" and len(decode(request.responses)) == 1
-    return 2 if parse_rules(request.rules).four_eyes and not was_approved_alone else 1
+    return 2 if parse_rules(request.rules).four_eyes and not was_approved_by_its_editor(request) else 1
 
 
 def group_key(name: str) -> str:

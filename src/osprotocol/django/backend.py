@@ -28,6 +28,7 @@ from django.utils import timezone
 import osprotocol
 from osprotocol._definition.queues import queue_name
 from osprotocol._foundation.clock import to_datetime
+from osprotocol._legacy.django_queues import queue_variants
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.django_connections import open_blocks
@@ -109,15 +110,11 @@ class Backend(tasks_api.BaseTaskBackend):
         self._workflow_of(task)
 
     def define(self, declared: Any) -> str:
-        """Define the workflow of a declared task, unless it is already defined, and return its name.
-
-        Old releases only: a variant named ``NAME:QUEUE`` is defined for each other queue of the backend. The variants
-        only finish the runs that 0.2.0 started with ``using(queue_name=...)``.
-        """
+        """Define the workflow of a declared task, unless it is already defined, and return its name."""
         # Workflow names are ASCII, so escape other characters: "é" becomes "-xe9".
         name: str = declared.module_path.encode("ascii", "backslashreplace").decode().replace("\\", "-")
-        for queue in {declared.queue_name, *self.queues}:
-            variant = name if queue == declared.queue_name else f"{name}:{queue}"
+        queue_by_workflow = {name: declared.queue_name} | queue_variants(name, declared.queue_name, self.queues)
+        for variant, queue in queue_by_workflow.items():
             # Define the workflow if it is new, or if its name belongs to another function so far.
             if getattr(_task_by_workflow.get(variant), "func", None) is not declared.func:
                 _define_workflow(variant, declared, queue)

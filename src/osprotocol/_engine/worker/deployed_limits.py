@@ -24,9 +24,10 @@ from typing import Any, NamedTuple
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.admission import LIMIT_SETTING_PREFIX, DeployedLimit
 from osprotocol._engine.worker.newest_code import newest_live_declaration
+from osprotocol._legacy.own_limits import is_old_run_with_own_limit
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
-from osprotocol._lifecycle.state import OWN_LIMIT, RunState
+from osprotocol._lifecycle.state import OWN_LIMIT
 from osprotocol._store.operations import FunctionOperation
 from osprotocol._store.reader import input_in, read_input
 from osprotocol._store.transaction import Transaction
@@ -282,7 +283,7 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
         main_queue = None
         if limit is not None:
             main_queue = admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
-        has_own_limit = _is_old_run_with_own_limit(state, main_queue)
+        has_own_limit = is_old_run_with_own_limit(state, main_queue)
         # `main_queue` is what the limit itself gives this run, or None. A child run may need another queue instead.
         queue = admission.queue_of_child(transaction, main_queue, state.parent)
         is_in_right_queue = state.limit_source is not None and state.line == queue
@@ -317,17 +318,3 @@ def _input_for_key(transaction: Transaction, run_key: int, limit: Limit) -> byte
     if data is None:
         raise RunNotFoundError(str(run_key))
     return data
-
-
-def _is_old_run_with_own_limit(state: RunState, declared_queue: str | None) -> bool:
-    """Old releases only: guess whether a run without `RunState.limit_source` got its limit from its start.
-
-    That is assumed if the run is in another queue than `declared_queue`, which its workflow's limit gives it.
-    """
-    if state.limit_source is not None or state.line is None or state.line == declared_queue:
-        return False
-    if declared_queue is None:
-        return True
-    # A name with the same characters in another order is the same queue, whose key has an unsorted set.
-    is_respelled = "{" in declared_queue and sorted(declared_queue) == sorted(state.line)
-    return not is_respelled

@@ -18,8 +18,8 @@ from osprotocol._definition.callables import origin_of
 from osprotocol._engine.runs import new_code
 from osprotocol._engine.views.arguments import SECRETS_SETTING_PREFIX, secret_schema
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._legacy.mismatches import tried_codes
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._runtime.calls.compare import INPUT_KEY
 from osprotocol._runtime.peers import STARVED, Definition, is_selected
 from osprotocol._store.operations import FunctionOperation, Operation
