@@ -153,19 +153,3 @@ async def test_a_viewer_gets_no_notes_on_a_redacted_result(size):
         for path in paths:
             assert "notes" in (await request(here, path)).json()
             assert "notes" not in (await request(here, path, person="vic")).raise_for_status().json()
-
-
-@pytest.mark.parametrize(("feature", "expected"), [("other", [False]), ("notes", [True, False])])
-async def test_a_server_that_rejects_notes_gets_whitespace(monkeypatch, feature, expected):
-    had_notes = []
-
-    def parse_as_released(raw, what, **limits):
-        had_notes.append("notes" in json.loads(raw))
-        if had_notes[-1]:
-            raise e.InvalidValueError("body", (("$.notes", "Extra inputs are not permitted"),))
-
-    monkeypatch.setattr(people, "NOTES", feature)
-    monkeypatch.setattr(responses, "parse", parse_as_released)
-    async with defined(settle) as workflow, site() as here:
-        assert await (await here.client.start(workflow, OUTCOMES)).result == OUTCOMES
-    assert had_notes == expected

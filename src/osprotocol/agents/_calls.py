@@ -63,7 +63,7 @@ class CallRecord:
             `_guards.py` describes ``guards``, and `_claude/calls.py` lists the fields of Claude's calls.
         decisions: the decisions about the call in this pass, by a digest of its tool and arguments, so that further
             tries do not ask people again. They are not stored.
-        was_passed_by_old_release: release 0.3.0 continued past the model's response that has this call.
+        was_passed_by_old_release: `OldToolCalls.were_passed`, at the model's response that has this call.
         _key_prefix: the prefix of the run's idempotency keys.
         _try_counts: the number of tries in this pass, by a digest of their tool and arguments, oldest first.
         _passage_counts: how often the call has gone through each stage of guards in this pass.
@@ -102,8 +102,7 @@ class CallRecord:
     def of_verdict(cls, call: object, tool: str, arguments: Any) -> CallRecord:
         """Return a record that holds only a verdict. `call` is JSON data that distinguishes identical calls.
 
-        The function ``consent`` uses this form, because it sees no response of a model. Release 0.3.0 used it for all
-        verdicts.
+        The function ``consent`` uses this form, because it sees no response of a model.
         """
         return cls(storage_in_code(call, tool, arguments, is_only_verdict=True))
 
@@ -121,10 +120,9 @@ class CallRecord:
 
     @property
     def may_have_own_approval(self) -> bool:
-        """Old releases only: whether the journal may have a separate approval for the call's next try.
+        """Whether the journal may have a separate approval for the call's next try.
 
-        Release 0.3.0 asked about each try and stored no key. If a newer release has continued such a call, the field
-        ``asked_tries`` says how many tries there were by then.
+        That is so for the tries that were made before the call had a key. The field ``asked_tries`` counts them.
         """
         return self.key is None or self._try_counts.total() < self.fields.get("asked_tries", 0)
 
@@ -156,7 +154,7 @@ class CallRecord:
             elif key is not None:
                 step.use_keys(lambda: key if is_original else f"{key}:{digest}")
             elif is_original:
-                # Old releases only: a later try finds no key if 0.3.0 made the earlier ones, each with its own key.
+                # A later try finds no key if the earlier ones each had their own.
                 # `store_key` also saves ``asked_tries``, for `may_have_own_approval`.
                 self.fields["asked_tries"] = self._try_counts.total()
                 self.store_key(step.idempotency_key)
@@ -232,7 +230,7 @@ class ResponseCalls:
         record = CallRecord.in_code([self._name, call.id], index, call.tool, call.arguments)
         # This is decided now. By the time that the call begins, a parallel one may have taken the replay to its end.
         run = workflow_run()
-        record.was_passed_by_old_release = run is not None and run.was_passed_by_old_release()
+        record.was_passed_by_old_release = run is not None and run.old.were_passed()
         return record
 
     def find(self, call: ModelToolCall) -> CallRecord:
@@ -277,4 +275,4 @@ class ResponseCalls:
 def has_lone_verdicts() -> bool:
     """Return whether an earlier pass has stored a *lone verdict*: a record from `CallRecord.of_verdict`."""
     run = workflow_run()
-    return run is not None and run.has_lone_verdicts()
+    return run is not None and run.old.has_lone_verdicts()

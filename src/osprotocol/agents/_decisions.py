@@ -117,8 +117,7 @@ async def apply_verdict(verdict: CallVerdict, ask_people: Callable[[Ask], Awaita
     # This returns at once for `Allow` and `Deny`. After an approval, the policy may still deny the call.
     decision = await _apply(verdict, ask_people)
     notice = decision.reason
-    # The notice becomes part of the conversation, and so of later records. Releases up to 0.2.0 gave the model the bare
-    # reason, so a replay of their decisions must keep that.
+    # The notice becomes part of the conversation, and so of later records.
     if not verdict.is_from_old_release:
         if decision.allowed and decision.arguments != verdict.arguments:
             notice = edit_notice(decision.by, decision.arguments)
@@ -165,10 +164,9 @@ def stop_if_removed(tool: str, arguments: dict[str, Any], history: CallHistory) 
 def _asks_despite_invalid_arguments(question: str, payload: dict[str, Any]) -> bool:
     """Return whether to ask people about a call although its arguments do not fit the tool's schema.
 
-    Normally they are asked. Old releases only: late 0.1 (commit 62416b8) denied such a call without a record. So during
-    the replay of a `ctx.host` that 0.1 began, they are asked only if the journal has the request.
+    They are, unless an old journal shows that the call was denied without a record.
     """
     host = current_host()
-    if host is None or not (host.has_old_steps and host.is_replaying):
+    if host is None or not (host.old.is_from_0_1 and host.is_replaying):
         return True
     return host.has_record(NextCall.of_approval(question, payload))

@@ -43,9 +43,9 @@ async def call_checking_session[T](server: McpServer | None, body: Callable[[], 
 
 
 def note_finished_call(server: McpServer | None) -> None:
-    """Old releases only: note that a tool's step has ended, whether it was executed or replayed.
+    """Note that a tool's step has ended, whether it was executed or replayed.
 
-    Releases up to 0.4.0 did not store which servers they used, so only a replayed step shows it. An executed step has
+    Where the run has not stored which servers it used, only a replayed step shows it. An executed step has
     already made its entry through `call_checking_session`, and that entry is kept.
     """
     if server is not None:

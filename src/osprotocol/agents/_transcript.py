@@ -211,10 +211,7 @@ class Transcript:
             self.revise(Draft(self.stream, ref), StreamedMessage(calls=[call]), is_sent=True)
 
     def skip_result(self, id: str | None) -> None:
-        """Mark the result of the call with this id as sent, without sending it.
-
-        One use is for steps of release 0.3.0, which sent the result from the tool's own step.
-        """
+        """Mark the result of the call with this id as sent, without sending it."""
         if (match := self._find_unanswered(id)) is not None:
             draft, index = match
             draft.answered_indexes.add(index)

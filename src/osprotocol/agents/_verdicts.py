@@ -6,8 +6,8 @@ is therefore stored as its *verdict*. A new `Ask` or `Deny` can still take effec
 call.
 
 An adapter creates a `CallVerdict` for each call, and `_apply` in `agents/consent.py` acts on its `rule`. After asking
-people, `_apply` calls `denial_after_approval` if they approved, and then `record`. Releases up to 0.2.0 stored no
-verdicts. For their runs, the rule is inferred from the call's approval request or step in the journal.
+people, `_apply` calls `denial_after_approval` if they approved, and then `record`. Without a stored
+verdict, the rule is inferred from the call's approval request or step in the journal.
 
 There are two kinds of record. The *call's record* is a `CallRecord` (`agents/_calls.py`), a durable dict that holds the
 verdict. The *journal's records* are `PastOperation` objects, the steps and requests of earlier passes. Such a record is
@@ -19,6 +19,7 @@ import math
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
+from osprotocol._legacy.agents import question_after_guard, rule_before_patterns
 from osprotocol._runtime.adapters import PastOperation, current_host, digest_of_arguments, workflow_run
 from osprotocol._values.json import encode
 from osprotocol.agents._calls import CallRecord
@@ -123,8 +124,8 @@ class CallVerdict:
 
     Attributes:
         rule: the rule to apply.
-        is_from_old_release: whether a release up to 0.2.0 has delivered the approvers' decision. Later records then
-            contain that release's wording of the decision, so the model must get the same wording.
+        is_from_old_release: whether the approvers' decision was delivered without a stored verdict. Later records then
+            have the bare reason as its wording, so the model must get that too.
     """
 
     def __init__(
@@ -158,7 +159,7 @@ class CallVerdict:
         self._look_ahead = self._run.lookahead()
         self._form: str | None = None
         """The key of the verdict in the record's field ``verdicts``; None if the record holds only the verdict."""
-        # An existing standalone verdict takes precedence. Release 0.3.0 stored all verdicts that way.
+        # An existing standalone verdict takes precedence.
         if record is None or standalone_record.fields:
             self._record = standalone_record
             self._stored = dict(standalone_record.fields)
@@ -195,7 +196,7 @@ class CallVerdict:
         """Return the rule for a call without a stored verdict, from what the journal shows. The first match applies.
 
         - People were asked about the call: `Ask`, with the recorded question.
-        - An old release has handled the call without a trace: see `_rule_after_upgrade`.
+        - The call was handled without a trace: see `_legacy/agents.py`.
         - The call has begun without a question: `Allow`.
         - Otherwise the call is new, and gets the current rule.
         """
@@ -206,7 +207,11 @@ class CallVerdict:
                 question.kind == "request" and question.has_outcome for question in history.questions
             )
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
-        if (old_rule := self._rule_after_upgrade(history)) is not None:
+        if history.is_too_late_to_stop:
+            old_rule: Allow | Ask | Deny | None = rule_before_patterns(self._policy, self.tool, self.arguments)
+        else:
+            old_rule = question_after_guard(current, self.tool) if self._record.was_passed_by_old_release else None
+        if old_rule is not None:
             return old_rule
         ran_without_approval = history.has_begun and not history.questions
         return Allow() if ran_without_approval else current
@@ -274,30 +279,6 @@ class CallVerdict:
             self._record.update(**self._stored)
         else:
             self._record.update(verdicts=self._record.fields.get("verdicts", {}) | {self._form: dict(self._stored)})
-
-    def _rule_after_upgrade(self, history: CallHistory) -> Allow | Ask | Deny | None:
-        """Old releases only: return the rule for a call that such a release has handled without a trace, or None."""
-        assert self._run is not None
-        if history.is_too_late_to_stop:
-            return self._rule_before_patterns()
-        # Release 0.3.0 did not record that a guard (middleware or a guardrail) blocked a call. If it continued past
-        # this call without executing it, the call may have been blocked, so ask a person.
-        if isinstance(self._current_rule, Allow) and self._record.was_passed_by_old_release:
-            return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
-        return None
-
-    def _rule_before_patterns(self) -> Allow | Deny | None:
-        """Old releases only: return the `Allow` or `Deny` that a release up to 0.2.0 applied to the call.
-
-        Those releases knew only exact names and ``*``, and these two rules left no trace in the journal. Return None
-        unless such a release may have executed the run and a pattern gives the call a different rule today.
-        """
-        assert self._run is not None
-        if callable(self._policy) or not self._run.may_lack_verdicts:
-            return None
-        old_rule = self._policy.get(self.tool, self._policy.get("*"))
-        is_overruled = old_rule != rule_for(self._policy, self.tool, self.arguments)
-        return old_rule if is_overruled and isinstance(old_rule, Allow | Deny) else None
 
 
 def _dump_ask(rule: Ask) -> dict[str, Any]:

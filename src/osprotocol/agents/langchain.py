@@ -43,17 +43,10 @@ from langgraph.types import Command
 from pydantic import BaseModel, ValidationError
 from pydantic_core import to_json
 
+from osprotocol._legacy.agents import is_old_journal
 from osprotocol.agents._calls import CallRecord, has_lone_verdicts
 from osprotocol.agents._decisions import ALLOW_ALL, CallDecision, decide, edit_notice, singles_out, stop_if_removed
-from osprotocol.agents._hosted import (
-    StepSettings,
-    host_records,
-    is_old_journal,
-    setting,
-    settings_of,
-    step_records,
-    workflow_context,
-)
+from osprotocol.agents._hosted import StepSettings, host_records, setting, settings_of, step_records, workflow_context
 from osprotocol.agents._langchain.agents import current_turn, with_guards
 from osprotocol.agents._langchain.graphs import install
 from osprotocol.agents._langchain.guards import (
@@ -121,8 +114,8 @@ class _Permit(NamedTuple):
         allowed: the tool names and arguments that the policy has seen. Changes by later middleware are checked against
             them.
         notice: the text that tells the model about an edit; empty if there was none.
-        text_notice: the notice to use if a step's result is text. It is separate because releases up to 0.2.0 gave a
-            notice only in that case, so a replay of their decisions has an empty `notice`.
+        text_notice: the notice to use if a step's result is text. Unlike `notice`, it is also set for a verdict that
+            `is_from_old_release`.
     """
 
     request: ToolCallRequest
@@ -307,7 +300,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     async def _decide_once(self, tool_try: _ToolTry, checked_call: AllowedCall) -> tuple[CallDecision | Result, Any]:
         """Return the result of `_decide_call`, which is reused for further tries with the same tool and arguments.
 
-        Release 0.3.0 asked about every try, so a try for which the journal has another request is decided again.
+        A try for which the journal has another request is decided again.
         """
         decisions = tool_try.record.decisions
         label = try_label(tool_try.request)
@@ -340,7 +333,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         step = ToolStep(permit.request, tool_try.handler, settings)
         result = await step.run(tool_try.content, assign_key)
         turn = current_turn.get()
-        # Old releases only: a step that stored no key was made by 0.3.0, where the step streamed its own result.
+        # A step that stored no key has streamed its own result.
         if turn is not None and tool_try.record.key is None:
             turn.transcript.skip_result(call["id"])
         is_text = isinstance(result, ToolMessage) and isinstance(result.content, str)
@@ -405,7 +398,7 @@ def _had_policy(tool_try: _ToolTry) -> bool:
 
 
 def _was_asked_again(tool_try: _ToolTry) -> bool:
-    """Old releases only: return whether the journal has a separate approval for this try, as 0.3.0 made them."""
+    """Return whether the journal has a separate approval for this try."""
     if not tool_try.record.may_have_own_approval:
         return False
     return bool(tool_try.history(tool_try.request.tool_call["args"]).questions)
@@ -485,7 +478,7 @@ def _converted_arguments(args_schema: Any, arguments: dict[str, Any]) -> tuple[d
     """Return the arguments as the tool will get them, and whether they are valid. Invalid arguments are unchanged."""
     if _needs_no_conversion(args_schema, arguments):
         return arguments, True
-    if is_old_journal():  # Old releases only: 0.1 decided about the unconverted arguments.
+    if is_old_journal():
         return arguments, True
     try:
         return args_schema.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True), True

@@ -53,13 +53,13 @@ from pydantic_ai.tools import AgentDepsT, DeferredToolRequests, DeferredToolResu
 from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
 
 from osprotocol._foundation.clock import SystemClock, to_datetime
+from osprotocol._legacy.agents import is_old_journal
 from osprotocol.agents._calls import ResponseCalls
 from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
     is_hosted,
-    is_old_journal,
     running_step,
     setting,
     stable_label,
@@ -170,7 +170,6 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         if workflow_context() is not None:
             # Concurrent runs may get each other's ids on replay, so look up the id that this run had in the first pass.
             label = stable_label(f"pydantic-ai {self.name}", _content_of(ctx), label)
-        # `is_old_journal` says whether release 0.1 began this `ctx.host`.
         run = AgentRun(ctx.run_id, label, ctx.deps, is_from_old_release=is_old_journal())
         run.transcript = transcript = Transcript(self._streams, self.name)
         # With `hides_tokens`, the stream gets each response whole, after the hooks, instead of piece by piece.

@@ -12,8 +12,8 @@ as the prompt, and `_runtime/adapters.py` passes it to `subject_and_topic`:
 "Report for May 1" and "report for May 2" thus have the same topic. Such a topic begins with `TIMELESS_TOPIC_PREFIX`,
 and a retry asks a person before it reuses the outcome at another position.
 
-Old releases only: each digest has a *legacy* form, as release 0.2.0 computed it, beside today's *portable* form. The
-two are equal unless the content has a value such as a data frame, whose legacy digest depends on a library's version.
+Each digest has a *raw* form (`_legacy/digests.py`) beside the *portable* form. The
+two are equal unless the content has a value such as a data frame, whose raw digest depends on a library's version.
 """
 
 from contextvars import ContextVar
@@ -31,11 +31,11 @@ class Topic(NamedTuple):
 
     Attributes:
         portable: the digest that is recorded.
-        legacy: the digest with which the records of release 0.2.0 are matched.
+        raw: another digest under which a record may be found.
     """
 
     portable: str = ""
-    legacy: str = ""
+    raw: str = ""
 
 
 _NO_TOPIC = Topic()
@@ -62,13 +62,13 @@ class InitialDigests:
     def digest_of(self, shared: Any) -> str | Topic:
         """Return the timeless digest that an object had when this method first saw it.
 
-        The result is a string, unless the legacy digest differs. Then a `Topic` serves as the pair of both. So put the
+        The result is a string, unless the raw digest differs. Then a `Topic` serves as the pair of both. So put the
         result directly into a list that is the content, because `_subjects` does not look for a `Topic` any deeper.
         """
         if id(shared) not in self._by_id:
-            portable, legacy = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
-            topic = Topic(portable.timeless, legacy.timeless)
-            digest = topic.portable if portable == legacy else topic
+            portable, raw = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
+            topic = Topic(portable.timeless, raw.timeless)
+            digest = topic.portable if portable == raw else topic
             self._by_id[id(shared)] = _InitialDigest(shared, digest)
         return self._by_id[id(shared)].digest
 
@@ -76,29 +76,29 @@ class InitialDigests:
 def subject_and_topic(content: Any) -> tuple[Subject, Topic]:
     """Return the subject of an operation with this content, and the current topic extended by that content.
 
-    The subject is that of release 0.2.0 if the journal already has it in that form.
+    The subject is the raw one if the journal already has it in that form.
     """
-    portable, legacy = _subjects(content)
-    has_legacy_record = portable != legacy and _is_in_journal(legacy)
+    portable, raw = _subjects(content)
+    has_raw_record = portable != raw and _is_in_journal(raw)
     outer = current_topic.get()
-    topic = Topic(_nested_topic(outer.portable, portable), _nested_topic(outer.legacy, legacy))
-    subject = legacy if has_legacy_record else portable
+    topic = Topic(_nested_topic(outer.portable, portable), _nested_topic(outer.raw, raw))
+    subject = raw if has_raw_record else portable
     return subject, topic
 
 
 def _subjects(content: Any) -> tuple[Subject, Subject]:
-    """Return the portable and the legacy subject of some content."""
-    portable = legacy = content
+    """Return the portable and the raw subject of some content."""
+    portable = raw = content
     # A `Topic` in the list is a pair of digests from `InitialDigests.digest_of`. Each form gets its own half.
     if type(content) is list and Topic in map(type, content):
         portable = [element.portable if type(element) is Topic else element for element in content]
-        legacy = [element.legacy if type(element) is Topic else element for element in content]
+        raw = [element.raw if type(element) is Topic else element for element in content]
     reader = ContentReader(is_portable=True)
     subject = subject_of(portable, reader)
     # `is_version_dependent` says that the reader has met a value whose two forms differ.
-    may_differ = reader.is_version_dependent or legacy is not portable
-    legacy_subject = subject_of(legacy) if may_differ else subject
-    return subject, legacy_subject
+    may_differ = reader.is_version_dependent or raw is not portable
+    raw_subject = subject_of(raw) if may_differ else subject
+    return subject, raw_subject
 
 
 def _is_in_journal(subject: Subject) -> bool:

@@ -451,7 +451,7 @@ class ReusableRecords:
         return self._lookup(_By.ARGUMENTS, kind, name, arguments_digest)
 
     def with_other_parts(self, name: str, fingerprint: Fingerprint) -> Iterator[Recorded]:
-        """Yield the steps of this name whose arguments have more or fewer parts, or an earlier release's digest.
+        """Yield the steps of this name whose arguments have more or fewer parts, or a bare digest.
 
         Such a step may be the same call although its digest differs, for example after a deploy has added a field.
         """

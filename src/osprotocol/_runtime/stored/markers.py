@@ -164,9 +164,9 @@ class PositionSwap:
 
 @dataclass(frozen=True)
 class AdapterPath:
-    """An agent adapter may behave differently from release 0.2.0 at the point in its code that `digest` identifies.
+    """An agent adapter takes its current path at the point in its code that `digest` identifies.
 
-    The marker lets every later pass over a run of that release make the same choice (`adapters.py`).
+    The marker lets every later pass make the same choice (`_legacy/hosted_paths.py`).
     """
 
     digest: str
@@ -178,7 +178,7 @@ class AdapterPath:
 
 @dataclass(frozen=True)
 class ToolVerdict:
-    """The marker's value is the rule that a tool call got from `consent`, or any rule that release 0.3.0 applied.
+    """The marker's value is the rule that a tool call got from `consent`; see also `_legacy/tool_calls.py`.
 
     `digest` identifies the call, and `number` counts equal calls from 1 (`operations/steps/tool_calls.py`).
     """

@@ -150,6 +150,15 @@ class Annotations:
         return name in self._locals
 
 
+def field_types_of(cls: type) -> dict[str, Any]:
+    """Return the types of a class's fields, with the names that its module binds under ``if TYPE_CHECKING``.
+
+    A name that is undefined even so stays a `ForwardRef`.
+    """
+    names = {**type_checking_names_in(cls), cls.__name__: cls}
+    return get_type_hints(cls, localns=names, include_extras=True, format=Format.FORWARDREF)
+
+
 def type_checking_names_in(annotation: Any) -> dict[str, Any]:
     """Return the namespace that is missing to resolve the fields of all classes in a type, including nested classes.
 

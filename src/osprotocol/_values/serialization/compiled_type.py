@@ -36,6 +36,7 @@ from pydantic_core import (
     to_json,
 )
 
+from osprotocol._values.inspection.annotations import field_types_of
 from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.annotations import type_checking_names_in, underlying_function
@@ -590,10 +591,8 @@ def _added_field(cls: type, name: str) -> Any:
     absent from the JSON is read as `dataclasses.MISSING`, which `_keep_stored_fields` drops.
     """
     try:
-        compiled = CompiledType(
-            get_type_hints(cls, localns={**type_checking_names_in(cls), cls.__name__: cls}, include_extras=True)[name]
-        )
-    except NameError, UnsupportedTypeError:
+        compiled = CompiledType(field_types_of(cls)[name])
+    except UnsupportedTypeError:
         return None
     write = partial(compiled.serializer.to_python, mode="json", fallback=to_json_data, warnings=False)
     schema = core_schema.no_info_plain_validator_function(
@@ -680,10 +679,7 @@ def _check_attrs(cls: type) -> CompiledType | None:
 @lru_cache(maxsize=256)
 def _compiled_attrs(cls: Any) -> CompiledType:
     """Return the compiled form of a TypedDict that has the fields of an attrs class."""
-    try:
-        hints = get_type_hints(cls, localns={**type_checking_names_in(cls), cls.__name__: cls}, include_extras=True)
-    except NameError as error:
-        raise UnsupportedTypeError(f"the name {error.name!r} in {cls.__name__} is not defined") from None
+    hints = field_types_of(cls)
     no_default = sys.modules["attr"].NOTHING
     type_by_name = {}
     for field in cls.__attrs_attrs__:

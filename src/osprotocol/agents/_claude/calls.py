@@ -56,7 +56,7 @@ class ProcessCalls:
         transcript: the session's transcript.
         changes: stores what tools have changed in the workflow's variables.
         key: the idempotency key of the step.
-        shares_key: whether all calls get that key, because a release up to 0.3.0 began the step.
+        shares_key: whether all calls get that key; see `_legacy/tool_calls.py`.
 
     Attributes:
         resumed: the open call that Claude makes before it asks the model, if any.
@@ -252,7 +252,7 @@ class ProcessCalls:
     def assign_key(self, call: TranscriptCall) -> None:
         """Give a call an idempotency key, unless it has one.
 
-        The first call gets the step's key, as in the releases up to 0.3.0. Later calls get a suffix made from their
+        The first call gets the step's key. Later calls get a suffix made from their
         response and their index in it, unless all calls share the key.
         """
         if call.record.key is not None:

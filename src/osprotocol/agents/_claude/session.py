@@ -16,7 +16,6 @@ has deferred it and it has no result. An *entry* is one line of the transcript.
 
 import asyncio
 import inspect
-import os
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import asdict, dataclass, field, fields, replace
 from pathlib import Path
@@ -34,6 +33,7 @@ from claude_agent_sdk import (
 )
 from claude_agent_sdk.types import DeferredToolUse
 
+from osprotocol._legacy.agents import directory_of_claude
 from osprotocol._runtime.adapters import AgentStep
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.calls import ProcessCalls
@@ -77,13 +77,13 @@ class Part:
         result: Claude's last message.
         entries: the entries that the step has added to the transcript.
         turns: the number of model responses that count toward `max_turns`; None if they were not counted.
-        usd: the cost of the step; None in the records of old releases.
+        usd: the cost of the step; None if it was not stored.
         hook_answers: what the user's hooks have returned for the deferred call, by their location in the options.
         is_for_people: whether the policy has deferred the call. False if the user's own hook has.
         has_failed: whether the session failed after a tool call had begun. This step succeeds and the next one raises
             the error, so that a retry continues from here and keeps what the call has changed.
         call: ``[response, index]`` of the deferred `TranscriptCall`, or None. Read it through `deferred_record`.
-        directory: the directory of Claude's shell, relative to the option `cwd`; None in the records of old releases.
+        directory: the directory of Claude's shell, relative to the option `cwd`; None if it was not stored.
         owes_prompt: whether the next step must still send the prompt. Claude has not reached it, because it is first
             finishing a call that the user's hook had deferred in an earlier turn.
         has_more: whether the next step must resume another call that an interruption has left open.
@@ -165,7 +165,9 @@ class Turn:
         is_repeated = bool(record.fields)
         if not is_repeated:
             follows_failure = self.parts and self.parts[-1].has_failed
-            record.update(shares_key=this_run().was_begun_by_old_release(step) and not follows_failure)
+            record.update(
+                shares_key=this_run().old.has_try(step.position, step.idempotency_key) and not follows_failure
+            )
         # The previous step has left this error to be raised here; see `Part.has_failed`.
         if self.failure is not None:
             raise self.failure
@@ -190,7 +192,7 @@ class _ClaudeProcess:
         step: the running step.
         step_identity: JSON data that identifies the step in all of its tries.
         changes: stores what tools change in the workflow's variables.
-        shares_key: whether all calls get the step's idempotency key, because a release up to 0.3.0 began the step.
+        shares_key: whether all calls get the step's idempotency key; see `_legacy/tool_calls.py`.
 
     Attributes:
         _results: the result messages of this process. There is one for each prompt or resumed call that Claude has
@@ -297,7 +299,7 @@ class _ClaudeProcess:
         directory = "."
         if self._past_parts:
             last_part = self._past_parts[-1]
-            directory = last_part.directory or _directory_of_old_part(last_part, main_entries)
+            directory = last_part.directory or directory_of_claude(last_part.entries.get(MAIN_FILE, main_entries))
         # This also chooses the call to resume, and queues the other open calls.
         self._calls.recover(directory)
         call = self._calls.resumed
@@ -633,14 +635,5 @@ def _cost_of(parts: list[Part]) -> float:
     costs = [part.usd for part in parts if part.usd is not None]
     if len(costs) == len(parts):
         return sum(costs)
-    # Old releases only: a part has no cost, so use Claude's running total.
+    # A part has no cost, so use Claude's running total.
     return parts[-1].result.total_cost_usd or 0
-
-
-def _directory_of_old_part(part: Part, main_entries: list[Any]) -> str:
-    """Old releases only: return the missing `Part.directory`, from the ``cwd`` of the part's first and last entries.
-
-    `main_entries`, the whole main file, is used if the part has no entries in that file.
-    """
-    directories = [entry["cwd"] for entry in part.entries.get(MAIN_FILE, main_entries) if "cwd" in entry] or ["."]
-    return os.path.relpath(directories[-1], directories[0])

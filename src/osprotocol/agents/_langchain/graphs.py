@@ -30,7 +30,8 @@ from langgraph.errors import GraphInterrupt
 from langgraph.pregel import Pregel
 from langgraph.types import Command
 
-from osprotocol.agents._hosted import is_hosted, is_old_journal, running_step, wait_for_exposed, warn
+from osprotocol._legacy.agents import is_old_journal
+from osprotocol.agents._hosted import is_hosted, running_step, wait_for_exposed, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langchain.agents import turn_of, with_turn
 from osprotocol.agents._langchain.model import content_of
@@ -75,8 +76,8 @@ class _GraphCall:
 
     Attributes:
         graph: the copy on which the call runs.
-        thread: the stand-in for the user's checkpointer. It is None if there is no checkpointer, or if release 0.1,
-            which used the checkpointer directly, began the `ctx.host`.
+        thread: the stand-in for the user's checkpointer. It is None if there is no checkpointer, or if an old
+            journal has used the checkpointer directly.
         _scratch: the stand-in for a graph without a checkpointer; otherwise None.
         _rounds: how many times the graph has stopped at interrupts.
     """

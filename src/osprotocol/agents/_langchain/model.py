@@ -24,11 +24,11 @@ from langchain_core.outputs import ChatGeneration, ChatGenerationChunk, ChatResu
 from langchain_core.prompt_values import PromptValue
 from langchain_core.runnables import Runnable, RunnableSerializable, ensure_config
 
+from osprotocol._legacy.agents import is_old_journal
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
     exposing,
-    is_old_journal,
     record_of,
     running_step,
     setting,
@@ -49,7 +49,7 @@ _OPTIONS_KEY = "_osprotocol"
 # How much `content_of` keeps at each end of a conversation, and at each end of a message.
 _END_MESSAGES, _END_CHARACTERS = 2, 2_000
 _is_prompted: ContextVar[bool] = ContextVar("osprotocol_langchain_is_prompted", default=False)
-"""Old releases only: whether `agenerate` is called through `agenerate_prompt`. In 0.1, only those calls were steps."""
+"""Whether `agenerate` is called through `agenerate_prompt`. In an old journal, only those calls are steps."""
 
 
 class _Options(NamedTuple):
@@ -168,7 +168,7 @@ class _DurableModelMixin:
         # There is no context inside another step, or outside a run.
         if workflow_context() is None:
             return await ask()
-        if is_old_journal() and not _is_prompted.get():  # Old releases only: 0.1 made no step of this call.
+        if is_old_journal() and not _is_prompted.get():
             return await ask()
         events = EventRecorder({**kwargs, "callbacks": callbacks}, messages)
         stored = await _call_model_in_step(self, name, call, answer, messages, events)
@@ -176,7 +176,7 @@ class _DurableModelMixin:
             return load_result(stored)
         if not isinstance(stored, list):  # A person has supplied the result of an interrupted step.
             stored = [[AIMessage(str(stored))]]
-        # A person's result, like that of an old release, is only the messages, as one list per prompt.
+        # Such a result is only the messages, as one list per prompt.
         return LLMResult(
             generations=[[ChatGeneration(message=message) for message in candidates] for candidates in stored]
         )
@@ -194,7 +194,7 @@ class _DurableModelMixin:
                     yield chunk
                     chunk = await anext(source, None)
 
-        if workflow_context() is None or is_old_journal():  # Release 0.1 made no step of a stream.
+        if workflow_context() is None or is_old_journal():
             async with aclosing(chunks(config)) as live:  # type: ignore[type-var]
                 async for chunk in live:
                     yield chunk
@@ -308,7 +308,7 @@ async def _call_model_in_step(
 
 
 def _is_stored_result(stored: Any) -> bool:
-    """Return whether a step's result comes from `dump_result`, and not from a stream, a person or an old release."""
+    """Return whether a step's result comes from `dump_result`, and is not just messages or a stream."""
     return isinstance(stored, dict) and "generation_info" in stored
 
 

@@ -151,14 +151,13 @@ class ToolStep(EffectsCodec):
             await self._replay_effects()
             raise
         await self._replay_effects()
-        # Old releases only: note that the tool's MCP server, if it has one, was used.
         note_finished_call(server_of(self._request.tool))
         if not isinstance(outcome, dict) or not outcome.keys() & {"result", "interrupt", "parent"}:
             # A person has supplied the result of an interrupted step.
             return ToolMessage(str(outcome), tool_call_id=call["id"], name=call["name"])
         # This adopts the stored idempotency key, and stops the run if the tool has ignored a person's answer.
         visit.load(outcome)
-        if outcome.get("sent"):  # Old releases only: the writes to the state were part of the outcome.
+        if outcome.get("sent"):  # The writes to the state may be part of the outcome.
             self._configurable[SEND](outcome["sent"])
         if "parent" in outcome:
             raise ParentCommand(outcome["parent"])

@@ -28,8 +28,9 @@ from langgraph.errors import GraphInterrupt
 from langgraph.pregel import Pregel
 from langgraph.types import interrupt
 
+from osprotocol._legacy.agents import takes_new_path
 from osprotocol._runtime.adapters import workflow_run
-from osprotocol.agents._hosted import is_hosted, key_prefix, setting, takes_new_path, warn
+from osprotocol.agents._hosted import is_hosted, key_prefix, setting, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.config import (
     SCRATCHPAD,
@@ -106,11 +107,10 @@ class Answers:
         """Yield the config for the task's code, in which answers are matched to their questions.
 
         This also applies to graphs that the code calls. The config is unchanged if the task was not resumed, or if a
-        release up to 0.2.0, which did not match answers, has come this far.
+        pass that did not match answers has come this far.
         """
         code_point = [self._node_name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
         is_resumed = bool(self._question_by_index)
-        # Old releases only: `takes_new_path` is False if a release up to 0.2.0 may have reached `code_point`.
         if not is_resumed or (is_hosted() and not takes_new_path(code_point)):
             yield self._config
             return

@@ -28,9 +28,10 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.errors import GraphInterrupt
 
+from osprotocol._legacy.agents import takes_new_path
 from osprotocol._runtime.adapters import AgentStep, PastOperation, digest_of_text
 from osprotocol.agents._calls import CallRecord, complete_key
-from osprotocol.agents._hosted import agent_step, key_prefix, record_of, setting, takes_new_path, warn
+from osprotocol.agents._hosted import agent_step, key_prefix, record_of, setting, warn
 from osprotocol.agents._langgraph.skipped_answers import AnswerGuard
 from osprotocol.agents._langgraph.state import digest_of
 
@@ -47,8 +48,7 @@ class Visit:
     Attributes:
         executions: the number of executions so far, including the current one.
         key: the idempotency key; None until the first execution has begun or was found in the journal.
-        is_from_old_release: old releases only: whether 0.2.0 may have executed the visit. Each execution had its own
-            key, which all its tools shared.
+        is_from_old_release: whether each execution has its own key, which all its tools share.
         guard: notices when an execution no longer asks a question that a person has answered; see
             `skipped_answers.py`.
         _key_prefix: the prefix of all keys of this run.
@@ -116,9 +116,9 @@ class Visit:
             self.key = complete_key(key, self._key_prefix)
 
     def _must_keep_old_keys(self, name: str, call: object, *, has_tools: bool, is_recorded: bool) -> bool:
-        """Old releases only: return whether 0.2.0 may have come as far as this execution, and gave it other keys."""
+        """Return whether an earlier pass may have given this execution other keys."""
         if self.executions == 1 and not has_tools:
-            return False  # That release gave such an execution the same key.
+            return False  # Such an execution has always had this key.
         return not takes_new_path([name, call, self.executions], is_recorded=is_recorded)
 
 
@@ -246,7 +246,7 @@ class NodeCalls(BaseCallbackHandler):
             name = running_call_name()
             if not visit.is_from_old_release:
                 return f"{visit.key}:{name}" if name else str(visit.key)
-            # Old releases only: all calls share the visit's key, which matters once a second call reads it.
+            # All calls share the visit's key, which matters once a second call reads it.
             key_readers.add(name)
             if len(key_readers) > 1:
                 text = f"the calls in {step.name!r} share one idempotency key, since release 0.2.0 began that node"

@@ -31,7 +31,7 @@ from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._definition.options import timeout_of
 from osprotocol._foundation.ids import random_uuid
-from osprotocol._lifecycle.formats import SAFE_RECOVERY
+from osprotocol._legacy.agents import sent_own_results
 from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn, with_declared_options
 from osprotocol.agents._langgraph.answers import Answers
@@ -315,8 +315,7 @@ class NodeStep:
         """Bring the transcript up to date with what the replayed step streamed in an earlier pass."""
         update = resolve_state_references(outcome.get(_UPDATE, outcome.get(_PARENT)), self._state)
         step_sender.settle(update, (recorded.name, recorded.position), is_sent=True)
-        # Old releases only: up to 0.3.0, a step sent its tool results itself.
-        if recorded.format < SAFE_RECOVERY:
+        if sent_own_results(recorded):
             self._run.transcript.skip_results()
 
     async def _wait_for_try(self) -> None:

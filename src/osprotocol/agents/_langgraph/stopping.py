@@ -43,7 +43,7 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     # Without a `latest_config`, the call has written nothing.
     if not (isinstance(thread, ThreadSaver) and thread.latest_config):
         return
-    # Skip the save if the cancel only ends this pass, as in parking, or if an old release went on without it.
+    # Skip the save if the cancel only ends this pass, as in parking, or if the replayed pass went on without it.
     if not should_save_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
         return
     state = await graph.aget_state(thread.latest_config)

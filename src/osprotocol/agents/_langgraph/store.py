@@ -19,7 +19,8 @@ from langgraph.store.base import BaseStore, PutOp
 from langgraph.store.memory import InMemoryStore
 
 from osprotocol._foundation.ids import random_uuid
-from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered, setting
+from osprotocol._legacy.agents import is_old_journal
+from osprotocol.agents._hosted import as_step, is_hosted, remembered, setting
 from osprotocol.agents._langgraph.keys import note_for_call
 from osprotocol.agents._langgraph.values import EffectsCodec, GraphCodec
 from osprotocol.agents._object_tokens import token_of
@@ -73,7 +74,7 @@ class StepStore(BaseStore):
             return {"results": await execute()}
 
         name = "store.write" if _is_write(ops) else "store.read"
-        if is_old_journal():  # Old releases only: up to late 0.1, an access was not a step.
+        if is_old_journal():
             return await execute()
         outcome = await as_step(
             name, None, body, codec=EffectsCodec(writes=writes), raises=(Exception,), content=repr(ops)

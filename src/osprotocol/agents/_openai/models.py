@@ -29,8 +29,9 @@ from openai import BaseModel
 from openai.types.responses import Response, ResponseStreamEvent, ResponseUsage
 from pydantic_core import to_jsonable_python
 
+from osprotocol._legacy.agents import is_old_journal
 from osprotocol.agents._calls import ModelToolCall, ResponseCalls
-from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded, record_of
+from osprotocol.agents._hosted import as_step, is_hosted, is_recorded, record_of
 from osprotocol.agents._openai.proxies import Proxy, Substitute, register_substitutes
 from osprotocol.agents._openai.scope import AgentScope, ToolCall
 from osprotocol.agents._prices import spend
@@ -58,8 +59,6 @@ def _config_substitute(proxy: type[Proxy]) -> Substitute:
     """Return the substitute for a field of `RunConfig`, which wraps the field's value in the class `proxy`."""
 
     def read(scope: AgentScope, config: RunConfig, value: Any) -> Any:
-        # Old releases only: up to late 0.1 (62416b8), an agent that was used as a tool made no steps for the models in
-        # a `RunConfig` of its own.
         is_inner_config = config.model_provider is not scope.options.provider
         return value if is_inner_config and is_old_journal() else proxy.wrap(scope, config, value)
 

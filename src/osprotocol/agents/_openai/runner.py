@@ -16,8 +16,9 @@ from typing import Any, cast
 
 from agents import Agent, Runner, RunResult, RunResultStreaming, RunState
 
+from osprotocol._legacy.agents import is_old_journal
 from osprotocol._runtime.adapters import about
-from osprotocol.agents._hosted import is_old_journal, setting, warn
+from osprotocol.agents._hosted import setting, warn
 from osprotocol.agents._openai.scope import AgentScope, current_scope, scope_variable
 from osprotocol.agents._openai.sessions import DurableSession, durability_problem_of, warn_of_direct_writes
 from osprotocol.agents._openai.warnings import NOT_DURABLE
@@ -37,7 +38,6 @@ def install() -> None:
         if outer_scope is not None and _claim_run(outer_scope, starting_agent, options):
             outer_scope.result = await run(cls, starting_agent, input, **options)
             return outer_scope.result
-        # Old releases only: up to late 0.1, such a nested run made no steps, so their journals skip this branch.
         if outer_scope is not None and not is_old_journal():
             inner = AgentScope(outer_scope.options, starting_agent.name, expects_runner=True)
             # By this content, a replay tells concurrent nested runs apart.
@@ -78,7 +78,6 @@ def _claim_run(scope: AgentScope, agent: Agent[Any], options: dict[str, Any]) ->
         return False
     scope.expects_runner = False
     if (session := options.get("session")) is not None:
-        # Old releases only: up to late 0.1, only the session of the outermost agent was durable.
         is_old = is_old_journal() and scope.options.agent != scope.agent
         problem = "was not in the release that began this run" if is_old else durability_problem_of(session)
         if problem is None:

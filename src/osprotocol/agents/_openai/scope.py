@@ -24,18 +24,11 @@ from agents.items import ToolApprovalItem
 from agents.tool import get_function_tool_origin
 from pydantic_core import to_jsonable_python
 
+from osprotocol._legacy.agents import is_old_journal
 from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._calls import CallRecord, ModelToolCall, ResponseCalls
 from osprotocol.agents._decisions import CallDecision, current_rule, decide, may_restrict
-from osprotocol.agents._hosted import (
-    StepSettings,
-    host_records,
-    is_host_recorded,
-    is_hosted,
-    is_old_journal,
-    is_recorded,
-    step_records,
-)
+from osprotocol.agents._hosted import StepSettings, host_records, is_host_recorded, is_hosted, is_recorded, step_records
 from osprotocol.agents._streaming import EVENTS, Stream
 from osprotocol.agents._transcript import Transcript
 from osprotocol.agents._verdicts import CallHistory, CallVerdict
@@ -53,8 +46,7 @@ class AgentOptions:
         tools: the step options for tool calls, by tool name.
         streams: the `stream` argument.
         provider: the model provider of the outermost `RunConfig`.
-        allowed_ids: old releases only: the ids of the calls that were allowed. Releases up to late 0.1
-            (62416b8) allowed any further call with such an id.
+        allowed_ids: the ids of the calls that were allowed. In an old journal, so was any further call with such an id.
         rejections: errors that say why the run cannot be durable. `tools.py` adds them, since the SDK may catch one and
             turn it into a message for the model.
     """
@@ -195,8 +187,8 @@ class AgentScope:
     def step_name(self, part: str, call: object) -> str:
         """Return ``<agent>.<part>``, the name for the next step. `part` is ``model`` or a tool's name.
 
-        Old releases only: up to late 0.1 (62416b8), all steps were named after the outermost agent. That name is kept
-        if the journal has such a step for `call`, which identifies the step as in `as_step`.
+        The outermost agent's name is used instead if the journal has such a step for `call`,
+        which identifies the step as in `as_step`.
         """
         outer = f"{self.options.agent}.{part}"
         return outer if self.agent == self.options.agent or is_recorded(outer, call) else f"{self.agent}.{part}"
@@ -221,7 +213,6 @@ class AgentScope:
         if call.has_invalid_json:
             # There is nothing to approve, because the SDK will only report the invalid arguments to the model.
             return CallDecision(allowed=True, arguments=call.arguments)
-        # Old releases only: see `AgentOptions.allowed_ids`.
         was_unasked = call.id in self.options.allowed_ids and may_restrict(policy, call.tool)
         return await self._decide(
             policy, call, self.record_of(call), execution, is_guarded=False, was_unasked=was_unasked
@@ -268,7 +259,7 @@ class AgentScope:
             steps = [record for id in step_call_ids for record in step_records(self.step_name(call.tool, id), id)]
             return steps or host_records(call.id)
 
-        # Old releases only: 0.1 let an `Allow` from any key lift ``needs_approval``.
+        # In an old journal, an `Allow` from any key has lifted ``needs_approval``.
         was_unasked = isinstance(rule_for(policy, call.tool, call.arguments), Allow)
         decision = await self._decide(
             policy, call, owning_scope.record_of(call), execution, is_guarded=True, was_unasked=was_unasked
@@ -296,8 +287,7 @@ class AgentScope:
             record: the stored record of the call, which keeps the verdict.
             execution: as for `permit`.
             is_guarded: whether the tool itself has ``needs_approval``. Only a rule that names the tool lifts that.
-            was_unasked: whether releases up to late 0.1 (62416b8) would have run the call without asking. If one of
-                them did, the call stays allowed.
+            was_unasked: whether the call may have run without a question in an old journal. If so, it stays allowed.
         """
         host_key = call.id
         if was_unasked and is_old_journal():
@@ -321,7 +311,6 @@ class AgentScope:
         # If the verdict is to ask, this waits for people in a nested `ctx.host` with the key `host_key`.
         decision = await decide(verdict, host_key, call.schema)
         assert decision is not None  # `decide` returns None only outside a workflow.
-        # Old releases only: see `AgentOptions.allowed_ids`.
         if decision.allowed and (is_guarded or may_restrict(policy, call.tool)):
             self.options.allowed_ids.add(call.id)
         return decision

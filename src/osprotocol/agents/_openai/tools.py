@@ -53,19 +53,12 @@ from agents.tool import (
 from agents.tool_context import ToolContext
 from pydantic_core import to_jsonable_python
 
+from osprotocol._legacy.agents import is_old_journal
 from osprotocol._runtime.adapters import PastOperation
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._decisions import CallDecision
-from osprotocol.agents._hosted import (
-    as_step,
-    host_records,
-    is_old_journal,
-    running_step,
-    settings_of,
-    step_records,
-    warn,
-)
+from osprotocol.agents._hosted import as_step, host_records, running_step, settings_of, step_records, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._limit_keys import UserCall
 from osprotocol.agents._limits import asks_to_pause, reject_limit
@@ -226,8 +219,7 @@ class _ToolStep(StepCodec[_OutputAndUsage]):
             )
         except _Reported as reported:
             return reported.args[0]
-        # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own
-        # result.
+        # A step that stored no key has streamed its own result.
         if self._record.key is None and not is_filtered:
             self._transcript.skip_result(self._call_id)
         if added_data:
@@ -365,7 +357,6 @@ class _FunctionToolProxy(Proxy):
             decision.arguments,
             is_filtered=bool(tool.tool_output_guardrails),
         )
-        # Old releases only: note that the tool's MCP server, if it has one, was used.
         note_finished_call(server_of(tool))
         return await self._finish(context, record, output, is_denied=False)
 
@@ -501,7 +492,7 @@ class _HandoffProxy(Proxy):
 
     async def __call__(self, context: RunContextWrapper[Any], text: str) -> Any:
         closure = _handoff_variables(self._target)
-        # Make no step if there is no callback, if the agent is unknown, or if the journal is from 0.1, which made none.
+        # Make no step if there is no callback, if the agent is unknown, or in an old journal.
         if closure.get("on_handoff") is None or not isinstance(closure.get("agent"), Agent) or is_old_journal():
             return await self._target(context, text)
 

@@ -14,7 +14,7 @@ The hooks of `Durable` in `agents/pydantic_ai.py` call `Approvals` in this order
 5. `confirm_arguments`, with a call's final arguments.
 
 An *output function* receives the agent's final output. It cannot be deferred, so `allowed_output` waits for the
-decision in place. The rules for journals of release 0.1 are in the functions at the end of the file.
+decision in place.
 
 `run` is the `AgentRun` of one ``agent.run``, not the workflow's run. Its `label` is an id that is the same in every
 pass. A *turn* is a model request with its tool calls. A *notice* tells the model about a denial or an edit. `decide`
@@ -41,10 +41,10 @@ from pydantic_ai.tools import (
 )
 from pydantic_core import ValidationError, to_json, to_jsonable_python
 
+from osprotocol._legacy import pydantic_ai as old
 from osprotocol._lifecycle.schema import problems_in, problems_of_schema
 from osprotocol.agents._decisions import (
     ALLOW_ALL,
-    CallDecision,
     current_rule,
     decide,
     has_rule,
@@ -57,7 +57,7 @@ from osprotocol.agents._pydantic_ai.outputs import function_of
 from osprotocol.agents._pydantic_ai.run import AgentRun, call_of, run_of
 from osprotocol.agents._pydantic_ai.steps import guards_of
 from osprotocol.agents._verdicts import CallHistory, CallVerdict
-from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
+from osprotocol.agents.policy import Allow, Ask, Policy, names
 
 _DEFAULT_OUTPUT_TOOL = "final_result"
 """The prefix of the names that Pydantic AI gives to output tools that the user has not named."""
@@ -118,7 +118,7 @@ class Approvals:
             return  # `decide_deferred` has allowed the call, or this repeats a try that was allowed.
         # From here on, an approval comes from something other than `decide_deferred`.
         is_approved_elsewhere = ctx.tool_call_approved
-        if not is_approved_elsewhere and _held_every_call(run, self._policy):
+        if not is_approved_elsewhere and old.held_every_call(run, self._policy):
             raise ApprovalRequired
         if callable(self._policy):
             policy_applies = True
@@ -155,7 +155,6 @@ class Approvals:
         first_verdict, approved = decided
         actual = _as_json(args)
         differing = [name for name, value in approved.items() if actual.get(name, value) != value]
-        # `is_from_old_release` means that a release up to 0.2.0 delivered the approval.
         if not differing or not isinstance(first_verdict.rule, Ask) or first_verdict.is_from_old_release:
             return
         expected = _converted(ctx, tool, approved)
@@ -189,7 +188,7 @@ class Approvals:
             return held_verdict
         rule = current_rule(policy, name, arguments, is_guarded=is_guarded)
         host_key = _host_key(run, call)
-        if isinstance(rule, Ask) and _ran_without_request(run, host_key):
+        if isinstance(rule, Ask) and old.ran_without_request(run, host_key):
             rule = Allow()
         guards = guards_of(ctx)
         # The verdict is stored in this `CallRecord`, which holds the durable facts about the call.
@@ -239,8 +238,8 @@ class Approvals:
             validated = requests.validated_args.get(call.tool_call_id, {})
             arguments, schema = _shown_arguments(call, validated, tool.parameters_json_schema)
             # If the policy allows a call that is deferred, the tool itself must have asked for an approval.
-            is_guarded = tool.kind == "unapproved" or not _held_every_call(run, self._policy)
-            if (old_rejection := _rejection_by_old_release(run, self._policy, call, tool)) is not None:
+            is_guarded = tool.kind == "unapproved" or not old.held_every_call(run, self._policy)
+            if (old_rejection := old.rejection_of(run, self._policy, call, tool, _host_key(run, call))) is not None:
                 approvals[call.tool_call_id] = ToolDenied(old_rejection.notice)
                 return
             verdict = self._verdict(ctx, self._policy, call, arguments, is_guarded=is_guarded)
@@ -301,12 +300,12 @@ class Approvals:
                 return output
             raise ModelRetry("The call is not complete.")  # Pydantic AI then skips this partial output.
         host_key = f"{run.label} {ctx.tool_call_id} {name}"
-        ran_without_approval = run.ran_unasked(f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]])
+        ran_without_approval = old.ran_unasked(run, f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]])
         arguments, schema = _output_arguments(context, output), None
         if call is not None and tool is not None:
             arguments, schema = _shown_arguments(call, arguments, tool.parameters_json_schema)
         rule = rule_with_aliases(self._policy, name, aliases, arguments)
-        # Old releases only: 0.1 has already called the function without an approval, so it is too late to ask.
+        # Once the function has been called, it is too late to ask.
         if ran_without_approval and isinstance(rule, Ask) and not is_host_recorded(host_key):
             rule = Allow()
         verdict = CallVerdict(
@@ -426,37 +425,3 @@ def _output_arguments(context: OutputContext, output: Any) -> dict[str, Any]:
         return data
     is_own_field = len(fields) == 1 and (context.function_name is not None or context.tool_def is not None)
     return {fields[0] if is_own_field else "output": data}
-
-
-def _held_every_call(run: AgentRun, policy: Policy) -> bool:
-    """Old releases only: return whether 0.1 held all calls of this turn, as it did under a policy function.
-
-    Its journals have the steps in that order, so a replay must hold the calls too.
-    """
-    return callable(policy) and run.is_from_old_release
-
-
-def _ran_without_request(run: AgentRun, host_key: str) -> bool:
-    """Old releases only: return whether 0.1 made a call without asking people, and perhaps without a step."""
-    return run.is_from_old_release and run.has_next_turn() and not is_host_recorded(host_key)
-
-
-def _rejection_by_old_release(
-    run: AgentRun, policy: Policy, call: ToolCallPart, tool: ToolDefinition
-) -> CallDecision | None:
-    """Old releases only: return the rejection that 0.1 gave a call, or None if it gave none.
-
-    That release asked nobody about arguments that did not fit the schema before conversion. It told the model that they
-    were invalid, and recorded nothing. A replay must repeat that if the run has continued since.
-    """
-    schema, model_arguments = tool.parameters_json_schema, call.args_as_dict()
-    if not run.is_from_old_release or problems_of_schema(schema):
-        return None
-    problems = problems_in(model_arguments, schema)
-    if not problems or is_host_recorded(_host_key(run, call)):
-        return None
-    needs_approval = isinstance(rule_for(policy, call.tool_name, model_arguments), Ask)
-    if not needs_approval or not run.has_next_turn():
-        return None
-    details = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
-    return CallDecision(allowed=False, arguments=model_arguments, notice=f"The arguments are not valid: {details}")

@@ -36,7 +36,7 @@ _HANDLED_ERRORS = (*ToolGuards.answer_errors, ValidationError, RunCancelled)
 class Outermost(AbstractCapability[Any]):
     """Gives each tool call its `CallRecord`, and runs the other capabilities under a `ToolGuards`.
 
-    It has no effect outside hosted code, or while the run replays a response that release 0.1 recorded.
+    It has no effect outside hosted code, or while the run `is_from_old_release`.
     """
 
     def get_ordering(self) -> CapabilityOrdering:

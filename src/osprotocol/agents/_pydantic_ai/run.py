@@ -12,9 +12,8 @@ from typing import Any
 from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, ToolCallPart, ToolReturnPart
 from pydantic_ai.tools import RunContext, ToolDefinition
 
-from osprotocol._runtime.adapters import workflow_run
 from osprotocol.agents._calls import ModelToolCall, ResponseCalls
-from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded, is_replaying
+from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded
 from osprotocol.agents._transcript import Transcript
 from osprotocol.agents._verdicts import CallVerdict
 
@@ -28,8 +27,7 @@ class AgentRun:
         label: the `run_id` from the first pass. It is stable, so it identifies the run's steps and requests.
         deps: the run's dependencies, whose changes by steps are recorded.
         model_step: the step name of the latest model request, or None before the first.
-        is_from_old_release: whether release 0.1 recorded the latest model response. That release made fewer steps, so a
-            replay must follow its path until the next response.
+        is_from_old_release: whether the rules of `_legacy/pydantic_ai.py` apply until the next model response.
         decided: the verdict and the approved arguments of each allowed call that has not begun, by (turn, call id, tool
             name).
         held: the verdict of each call that waits for a decision, with the same keys.
@@ -68,25 +66,6 @@ class AgentRun:
         """Return whether the journal has the next model request, so that an earlier pass has finished this turn."""
         # ``[[label, None]]`` identifies a model request; see `_identity_of` in `_pydantic_ai/steps.py`.
         return self.model_step is not None and is_recorded(self.model_step, [[self.label, None]])
-
-    def ran_unasked(self, name: str, call: object) -> bool:
-        """Old releases only: return whether 0.1 may have called an output function, without a step or an approval.
-
-        That is assumed if the journal has an unfinished operation, more to replay, or a step for the call from a later
-        pass. `name` and `call` identify that step.
-        """
-        run = workflow_run()
-        if not self.is_from_old_release or run is None:
-            return False
-        is_waiting = not all(operation.has_outcome for operation in run.past_operations())
-        return is_waiting or is_replaying() or is_recorded(name, call)
-
-    def ran_without_step(self, name: str, call: object) -> bool:
-        """Old releases only: return whether 0.1 made a call without the step that `name` and `call` identify.
-
-        The call must then be made again, since the rest of the journal depends on its result.
-        """
-        return self.is_from_old_release and is_replaying() and not is_recorded(name, call)
 
 
 current_run: ContextVar[AgentRun | None] = ContextVar("osprotocol_agent_run", default=None)

@@ -52,13 +52,14 @@ from pydantic_ai.tools import RunContext, ToolDefinition
 from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 from pydantic_core import to_jsonable_python
 
+from osprotocol._legacy.agents import name_without_suffix
+from osprotocol._legacy.pydantic_ai import ran_without_step
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._calls import BLOCKED, CallRecord
 from osprotocol.agents._guards import Guards, warn_of_objection
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
-    name_without_suffix,
     record_of,
     settings_of,
     step_records,
@@ -77,8 +78,7 @@ from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 
 _FORMAT_KEY = "osprotocol_format"
-"""A key that is added to each stored model response. Its absence marks release 0.1, which made fewer steps after a
-response."""
+"""A key that is added to each stored model response. Without it, `_legacy/pydantic_ai.py` applies."""
 _OTHER_MODEL_OPERATIONS = ("cancel_suspended_response", "compact_messages", "count_tokens")
 """The suffixes after ``AGENT.model.`` that name a model's other operations, as opposed to a model id."""
 _SIGNALS: dict[str, type[Exception]] = {
@@ -138,10 +138,10 @@ class StepBackend(CallableOperationBackend[StepSettings]):
             # This raises an error if the installed Pydantic AI lacks the detail that the last argument describes.
             require_internal(ctx is not None, "pydantic-ai-slim", "the RunContext in the key of an operation")
         # Pydantic AI appends the model's id to the name. Drop it, because a deploy may change the model. The name keeps
-        # an id only to match a step that a release up to 0.2.0 recorded.
+        # an id only to match a recorded step.
         if hasattr(operation_id, "model_id"):
             base_name = name.removesuffix(f".{operation_id.model_id}")
-            name = name_without_suffix(base_name, name[len(base_name) :], call, _OTHER_MODEL_OPERATIONS)
+            name = name_without_suffix(base_name, call, _OTHER_MODEL_OPERATIONS)
         if isinstance(operation_id, ModelRequestId):
             require_internal(hasattr(operation_id, "model_id"), "pydantic-ai-slim", "ModelRequestId.model_id")
             return await _model_step(run, name, call, body, config, is_streaming=operation_id.streaming)
@@ -176,7 +176,7 @@ class StepBackend(CallableOperationBackend[StepSettings]):
         """
         run = run_of(ctx)
         step, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
-        if run.ran_without_step(step, call):
+        if ran_without_step(run, step, call):
             warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
         function_call, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
@@ -327,8 +327,8 @@ class ToolGuards(Guards):
     def note_check(self, arguments: Any) -> bool:
         """Note that the policy is about to check a try, and return whether that repeats a try that it has allowed.
 
-        That is so if the previous check had the same arguments and was followed by a try. Release 0.3.0 asked about
-        every try, so the result is False for the tries that it made.
+        That is so if the previous check had the same arguments and was followed by a try. The result is False for
+        a try that may have an approval of its own.
         """
         has_same_arguments = self._checked_arguments == arguments
         # `_try_labels` has an item for each try in this pass.
@@ -402,7 +402,7 @@ async def _tool_step(
 
     run_step = partial(_step, name, call, keyed, settings, run.deps, changes, user_call=user_call)
     stored = await guards.make_try(name, run_step, dump=_result_in)
-    # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own result.
+    # A step that stored no key has streamed its own result.
     if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURN_KINDS:
         run.transcript.skip_result(ctx.tool_call_id)
     return stored
