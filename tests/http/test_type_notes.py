@@ -14,8 +14,6 @@ from osprotocol import Context
 from osprotocol import errors as e
 from osprotocol._http.bodies import start_body
 from osprotocol._values.notes_field import values_with_metadata, with_notes
-from osprotocol.server.http import responses
-from osprotocol.server.routes import people
 from tests.http.gateway import behind_gateway
 from tests.http.servers import Site, defined, site
 from tests.values.journeys import carried

@@ -24,7 +24,7 @@ from contextlib import suppress
 from datetime import date, datetime
 from functools import cache, cached_property, lru_cache, partial
 from types import SimpleNamespace
-from typing import Any, Final, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict, cast, get_type_hints
+from typing import Any, Final, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict, cast
 
 from pydantic_core import (
     CoreConfig,
@@ -36,10 +36,9 @@ from pydantic_core import (
     to_json,
 )
 
-from osprotocol._values.inspection.annotations import field_types_of
 from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.frames import arrays, scalars
-from osprotocol._values.inspection.annotations import type_checking_names_in, underlying_function
+from osprotocol._values.inspection.annotations import field_types_of, underlying_function
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
 from osprotocol._values.redaction import ALL_SECRET
 from osprotocol._values.serialization.binary import with_binary_support
