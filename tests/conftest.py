@@ -21,6 +21,7 @@ from osprotocol.server.auth import passwords
 from tests.faults import Faults
 from tests.gate.rotation import current_slice
 from tests.patience import TEST_LIMIT_S
+from tests.real_time import real_time_stopped
 
 pytest_plugins = ["tests.gate.plugin"]
 
@@ -161,6 +162,13 @@ def _commands_built_once() -> Iterator[None]:
     """Typer would build all commands again for each command line that a test runs in this process."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(typer.main, "get_command", cache(typer.main.get_command))
+        yield
+
+
+@pytest.fixture
+def only_when_told() -> Iterator[None]:
+    """Nothing happens because real time passes. Every test that counts an engine's work needs this."""
+    with real_time_stopped():
         yield
 
 

@@ -82,6 +82,7 @@ def test_threads_share_one_connection() -> None:
 
 
 @pytest.mark.counts
+@pytest.mark.usefixtures("only_when_told")
 def test_a_start_opens_nothing_and_takes_few_calls() -> None:
     """Counted are calls of Python functions, in the caller's thread and in the writer's."""
     names: list[str] = []

@@ -17,7 +17,7 @@ import osprotocol
 from osprotocol import Context, connect, step, testing, workflow
 from osprotocol.errors import StepFailedError
 
-pytestmark = pytest.mark.counts
+pytestmark = [pytest.mark.counts, pytest.mark.usefixtures("only_when_told")]
 
 _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
@@ -33,12 +33,6 @@ _OBJECTS = 100
 """Measured: 93, of which 37 are dicts. The collector tracks even an empty one."""
 _OBJECTS_OF_A_CHILD = 26
 """Measured: 22."""
-
-
-@pytest.fixture
-def _whole_groups(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The writer sizes its groups by how long commits take, so counts would depend on the machine's load."""
-    monkeypatch.setattr("osprotocol._store.writer._MAX_BLOCKING_S", 1e6)
 
 
 @step
@@ -184,12 +178,10 @@ class _Meter:
 
 
 @pytest.fixture
-def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None) -> Any:
+def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     # Each poll looks at all workflows of the process, which other tests have defined by the hundred.
     flows = {flow.name: flow for flow in (in_a_row, in_threads, live, asking)}
     monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", flows)
-    # Polls and the worker's checks run in real time, so a busy machine would count more of them.
-    monkeypatch.setattr("osprotocol._store.change_feed.ChangeFeed._poll", lambda _: None)
     # An id takes one call, and two more in each new millisecond.
     numbers = itertools.count()
     monkeypatch.setattr("osprotocol._foundation.ids.Ids.run_id", lambda *_: f"{next(numbers):020}")
@@ -201,7 +193,6 @@ def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None
         try:
             async with connect(tmp_path / "runs.db", durability="off") as client:
                 meter.engine = client._engine
-                meter.engine._membership.stop_checks()
                 meter.engine.worker.linger_s = 0
                 yield meter
         finally:
@@ -243,9 +234,7 @@ async def test_a_vote_on_a_parked_run_costs_a_known_number_of_instructions(meter
     assert min(rounds) <= _ROOM * _OF_A_VOTE
 
 
-async def test_a_replayed_step_costs_a_known_number_of_instructions(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("osprotocol._runtime.core.journal.SLICE_S", 1e6)  # a busy machine would yield more often
-
+async def test_a_replayed_step_costs_a_known_number_of_instructions() -> None:
     async def replaying(steps: int) -> float:
         execution = await asking_last.start(steps)
         await client.clock.settle()
@@ -280,7 +269,6 @@ async def test_runs_leave_no_cyclic_garbage(flow: Any, metered: Any) -> None:
             gc.unfreeze()
 
 
-@pytest.mark.usefixtures("_whole_groups")
 async def test_a_run_of_one_step_gives_the_collector_few_objects(tmp_path: Path) -> None:
     """While its step executes: they are what the garbage collector has to look through."""
     found: list[int] = []
@@ -311,7 +299,6 @@ async def test_a_run_of_one_step_gives_the_collector_few_objects(tmp_path: Path)
         assert max(found) - before < _OBJECTS * _RUNS
 
 
-@pytest.mark.usefixtures("_whole_groups")
 async def test_a_map_that_waits_for_child_runs_gives_the_collector_few_objects(tmp_path: Path) -> None:
     """For each of them: there may be ten thousand, and each full collection looks through all."""
     found: list[int] = []

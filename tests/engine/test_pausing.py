@@ -71,6 +71,7 @@ async def _loads_behind(backlog):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_run_passes_a_paused_backlog_without_loading_it():
     assert await _loads_behind(250) == await _loads_behind(10)
 

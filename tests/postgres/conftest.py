@@ -58,7 +58,7 @@ def url(database):
 
 
 @pytest.fixture
-def trips(monkeypatch):
+def trips(monkeypatch, only_when_told):
     """For each application name, the statements of each round trip."""
     from osprotocol._postgres.connections.pipeline import Pipeline
 
@@ -71,16 +71,3 @@ def trips(monkeypatch):
 
     monkeypatch.setattr(Pipeline, "exchange", noted)
     return sent
-
-
-@pytest.fixture
-def only_when_told(monkeypatch):
-    """Nothing is sent because time passes."""
-    from osprotocol._postgres.changes import heartbeat, listener
-
-    for module, name in (
-        (listener, "HEARTBEAT_INTERVAL_S"),
-        (listener, "_CHECK_EVERY_S"),
-        (heartbeat, "_LATE_AFTER_S"),
-    ):
-        monkeypatch.setattr(module, name, 3_600.0)

@@ -25,8 +25,8 @@ def database(server):
 
 
 @pytest.fixture
-def trips(monkeypatch):
-    """The round trips, without the listener's, whose number depends on the time that passes."""
+def trips(monkeypatch, only_when_told):
+    """The round trips, without the listener's, for which no action waits."""
     sent, exchange = [], Pipeline.exchange
 
     def noted(self, statements):

@@ -110,7 +110,6 @@ async def test_a_key_that_was_pruned_and_used_again_unnoticed_leads_to_the_new_r
         assert await (await web.get(again.id)).cancel() == "cancelled"
 
 
-@pytest.mark.usefixtures("only_when_told")
 async def test_a_worker_of_another_queue_does_not_search_for_a_run(url, trips):
     async with connect(f"{url}&application_name=other", queues=["reports"]) as other, connect(url, worker=False) as web:
         store = other._engine.store

@@ -13,6 +13,7 @@ from osprotocol._postgres.connections.connection import Connection
 from tests.engine.runs.chains import CHAINS, Costs, costs_of_chain, counting_calls
 from tests.postgres.harness import connect_shared, new_schema
 from tests.postgres.server import Server
+from tests.real_time import real_time_stopped
 
 pytestmark = pytest.mark.postgres
 
@@ -45,7 +46,7 @@ def chain(request: pytest.FixtureRequest) -> tuple[Any, int]:
 @pytest.fixture(scope="module", params=[counting_calls, counting_round_trips], ids=["calls", "round trips"])
 def costs(request: pytest.FixtureRequest, server: Server, chain: tuple[Any, int]) -> Costs:
     async def measure() -> Costs:
-        with request.param() as counted:
+        with real_time_stopped(), request.param() as counted:
             async with connect_shared(f"{server.url}?schema={new_schema()}") as client:
                 return await costs_of_chain(client, *chain, counted)
 

@@ -54,6 +54,7 @@ async def fill(made, number):
     return [*runs, await client.start(limited, "ask"), await client.start(limited, "end")]
 
 
+@pytest.mark.usefixtures("only_when_told")
 async def test_every_page_takes_at_most_twenty_trips(server, monkeypatch):
     trips, query = [], PostgresReader._query
 
@@ -64,7 +65,6 @@ async def test_every_page_takes_at_most_twenty_trips(server, monkeypatch):
         return found
 
     async with world(given=connect_shared(f"{server.url}?schema={new_schema()}")) as made:
-        made.client._engine._membership.stop_checks()
         await made.add_person("everything", "admin", "operator", "approver")
         runs, *_ = await asyncio.gather(*(fill(made, number) for number in range(ROWS)))
         await made.client.clock.advance(3_601)
@@ -92,7 +92,6 @@ async def test_every_page_takes_at_most_twenty_trips(server, monkeypatch):
         }
         paths |= {f"/inbox?view=all&at={request.id}"}
         monkeypatch.setattr(PostgresReader, "_query", noted)
-        monkeypatch.setattr("osprotocol.server.outage._SLOW_S", 3_600)  # or a slow page would probe the database
         too_many = {}
         for path in sorted(paths):
             trips.clear()

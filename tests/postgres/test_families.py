@@ -7,6 +7,7 @@ from tests.server.families import OF_CONSOLE, OF_TERMINAL, scene
 
 
 @pytest.mark.parametrize("fact", [*OF_CONSOLE, *OF_TERMINAL])
+@pytest.mark.usefixtures("only_when_told")
 async def test_on_postgres(fact, server, capsys, monkeypatch):
     url = f"{server.url}?schema={new_schema()}"
     async with scene(connect_shared(url), url, capsys, monkeypatch) as it:

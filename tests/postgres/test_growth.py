@@ -33,7 +33,7 @@ def database(server: Server) -> Any:
 
 
 @pytest.fixture
-def statements(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+def statements(monkeypatch: pytest.MonkeyPatch, only_when_told: None) -> list[str]:
     """What transactions send while they decide and write; a batch counts once."""
     sent: list[str] = []
     writers: set[Connection] = set()

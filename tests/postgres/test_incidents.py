@@ -31,6 +31,7 @@ def rows_read(plan):
 
 
 @pytest.mark.parametrize("runs", [1_000, pytest.param(100_000, marks=pytest.mark.long)])
+@pytest.mark.usefixtures("only_when_told")
 async def test_pages_do_not_read_history(server, monkeypatch, runs):
     """Counted in rows of tables and indexes."""
     reads, schema, query = [], new_schema(), PostgresReader._query

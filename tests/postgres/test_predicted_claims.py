@@ -271,6 +271,7 @@ def fail_next_prediction(monkeypatch, *, is_committed, error):
     return failures
 
 
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_claim_and_an_end_take_one_round_trip_each(url, monkeypatch):
     trips, exchange = [], Pipeline.exchange
     monkeypatch.setattr(Pipeline, "exchange", lambda self, sent: trips.append(self) or exchange(self, sent))

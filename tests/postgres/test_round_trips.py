@@ -13,7 +13,6 @@ import pytest
 from osprotocol import Context, connect, task, workflow
 from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol._engine import pruning
-from osprotocol._postgres.changes import heartbeat, listener
 from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.thread import DatabaseThread
@@ -35,7 +34,7 @@ _ONCE_FOR_EACH_RUN = {
 
 
 @pytest.fixture
-def trips(monkeypatch):
+def trips(monkeypatch, only_when_told):
     """The round trips of all connections, by the last query in each. Those of a listener have a prefix."""
     counted, names, exchange, text_of = Counter(), {}, Pipeline.exchange, Queries.__getitem__
 
@@ -52,12 +51,6 @@ def trips(monkeypatch):
 
     monkeypatch.setattr(Queries, "__getitem__", named)
     monkeypatch.setattr(Pipeline, "exchange", counting)
-    for module, name in (
-        (listener, "HEARTBEAT_INTERVAL_S"),
-        (listener, "_CHECK_EVERY_S"),
-        (heartbeat, "_LATE_AFTER_S"),
-    ):
-        monkeypatch.setattr(module, name, 3_600.0)
     return counted
 
 

@@ -30,7 +30,7 @@ def url(database):
 
 
 @pytest.fixture
-def trips(monkeypatch):
+def trips(monkeypatch, only_when_told):
     """The queries of each round trip of a reader."""
     sent, query = [], PostgresReader._query
 

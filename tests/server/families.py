@@ -2,9 +2,7 @@
 
 import asyncio
 import html
-import inspect
 import re
-import traceback
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any
@@ -148,19 +146,13 @@ async def a_title_is_text_without_secrets(it):
     assert "hunter2" not in source
 
 
-def is_called_by_the_worker():
-    modules = (frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(inspect.currentframe()))
-    return any(module.startswith("osprotocol._engine.worker.") for module in modules)
-
-
 async def more_children_take_no_more_queries(it):
     engine: Any = engine_of(it.made.client)
     reader_class, queries = type(engine.store.loop_reader), []
     read = reader_class.rows_for_display
 
     def noted(reader, query, *arguments):
-        # The test client follows all events, and the worker's periodic checks run on real time.
-        if query != "events_since" and not is_called_by_the_worker():
+        if query != "events_since":  # the test client follows all events
             queries.append(query)
         return read(reader, query, *arguments)
 

@@ -5,7 +5,6 @@ from datetime import timedelta
 from prometheus_client.parser import text_string_to_metric_families
 
 from osprotocol import Context, Limit, Retry, task, workflow
-from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S
 from osprotocol.cli.commands import doctor
 
@@ -175,7 +174,6 @@ UNION ALL SELECT 2 - 2 * n, k, 2, at, 'step.completed', 'charge', at - took, 0 F
 
 async def check_pages_do_not_read_history(made, execute, reads, runs):
     """Ten times the runs at the same daily rate. `reads` is a list to which the database adds what it reads."""
-    engine_of(made.client)._membership.stop_checks()  # they run in real time, and their reads would count as a page's
     now, costs = made.client.clock.now(), []
     for first, last in ((1, runs), (runs + 1, 10 * runs)):
         execute(history_sql(now, first, last, runs // 20))

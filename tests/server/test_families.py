@@ -9,6 +9,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("fact", [*OF_CONSOLE, *OF_TERMINAL])
+@pytest.mark.usefixtures("only_when_told")
 async def test_on_sqlite(fact, tmp_path, capsys, monkeypatch):
     path = tmp_path / "runs.db"
     async with scene(testing.connect(path=path, autojump=False), str(path), capsys, monkeypatch) as it:

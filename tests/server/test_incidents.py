@@ -86,6 +86,7 @@ async def test_each_failed_try_is_logged_once_without_secrets(caplog):
 
 
 @pytest.mark.parametrize("runs", [1_000, pytest.param(100_000, marks=pytest.mark.long)])
+@pytest.mark.usefixtures("only_when_told")
 async def test_pages_do_not_read_history(tmp_path, monkeypatch, runs):
     """Counted in instructions of SQLite's machine."""
     reads = []

@@ -295,9 +295,8 @@ async def measure(meter, scope, with_a_run):
 
 
 @pytest.fixture
-def meter(monkeypatch):
+def meter(monkeypatch, only_when_told):
     monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", {order.name: order, bill.name: bill})
-    monkeypatch.setattr("osprotocol._store.change_feed.ChangeFeed._poll", lambda _: None)  # it runs in real time
     meter = Meter()
     threading.settrace(meter.trace)
     yield meter

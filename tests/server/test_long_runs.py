@@ -54,6 +54,7 @@ async def test_pages_of_steps_add_up_to_the_whole_list_at_any_time():
         await check(retried.id)
 
 
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_long_run_shows_its_end_and_reads_no_more_than_a_short_one(monkeypatch):
     counts, real = [], SqliteReader.rows_for_display
 

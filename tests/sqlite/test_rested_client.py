@@ -151,6 +151,7 @@ async def test_a_call_costs_no_more_after_a_busier_rest(tmp_path: Path, call: Ca
     assert many < 1.1 * few
 
 
+@pytest.mark.usefixtures("only_when_told")
 def test_an_enqueue_of_a_blocking_client_costs_no_more_after_a_busier_rest(
     tmp_path: Path, mail: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

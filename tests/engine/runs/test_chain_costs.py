@@ -6,6 +6,7 @@ import pytest
 
 from osprotocol import testing
 from tests.engine.runs.chains import CHAINS, Costs, costs_of_chain, counting_calls
+from tests.real_time import real_time_stopped
 
 pytestmark = pytest.mark.counts
 
@@ -13,7 +14,7 @@ pytestmark = pytest.mark.counts
 @pytest.fixture(scope="module", params=CHAINS)
 def costs(request: pytest.FixtureRequest) -> Costs:
     async def measure() -> Costs:
-        with counting_calls() as counted:
+        with real_time_stopped(), counting_calls() as counted:
             async with testing.connect() as client:
                 return await costs_of_chain(client, *CHAINS[request.param], counted)
 

@@ -70,6 +70,7 @@ async def test_two_messages_at_once_reach_two_chapters() -> None:
 
 
 @pytest.mark.counts
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_loop_without_end_takes_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     """A run that only begins chapters leaves the loop to others, and nothing behind."""
     monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 100)

@@ -1,5 +1,7 @@
 """What the views read for the limits of steps."""
 
+import pytest
+
 from osprotocol import Context, testing, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.steps import StepRecords
@@ -18,6 +20,7 @@ async def parent(ctx: Context) -> None:
     await ctx.run(child)
 
 
+@pytest.mark.usefixtures("only_when_told")
 async def test_runs_that_never_waited_for_a_limit_cause_no_query_about_one(monkeypatch):
     asked, rows_for_display = set(), SqliteReader.rows_for_display
 

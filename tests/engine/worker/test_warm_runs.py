@@ -121,6 +121,7 @@ async def calls_of(client, awaitable):
 
 
 @pytest.mark.counts
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_turn_costs_the_same_after_ten_times_as_many():
     async with testing.connect(autojump=False) as client:
         chats = [await parked_chat(client, turns) for turns in (LONG, 10 * LONG)]
@@ -128,6 +129,7 @@ async def test_a_turn_costs_the_same_after_ten_times_as_many():
     assert long < 1.2 * short
 
 
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_turn_reads_no_earlier_messages():
     async with testing.connect(autojump=False) as client:
         chats = [await parked_chat(client, turns) for turns in (LONG, 10 * LONG)]
@@ -141,6 +143,7 @@ async def test_a_turn_reads_no_earlier_messages():
 
 
 @pytest.mark.counts
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_round_of_sleep_and_step_costs_the_same_after_ten_times_as_many():
     costs = []
     for rounds in (40, 400):
@@ -154,6 +157,7 @@ async def test_a_round_of_sleep_and_step_costs_the_same_after_ten_times_as_many(
 
 
 @pytest.mark.counts
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_vote_costs_the_same_among_ten_times_as_many_children():
     costs = []
     for many in (2 * LONG, 20 * LONG):
@@ -164,6 +168,7 @@ async def test_a_vote_costs_the_same_among_ten_times_as_many_children():
     assert costs[1] < 1.2 * costs[0]
 
 
+@pytest.mark.usefixtures("only_when_told")
 async def test_whoever_awaits_a_parent_reads_none_of_its_children_at_a_vote(monkeypatch):
     async with testing.connect(autojump=False) as client:
         execution = await batch.start(3)
@@ -182,6 +187,7 @@ async def test_whoever_awaits_a_parent_reads_none_of_its_children_at_a_vote(monk
 
 
 @pytest.mark.parametrize("many", [10, 100])
+@pytest.mark.usefixtures("only_when_told")
 async def test_a_replay_asks_once_about_all_its_children(many, monkeypatch):
     asked, ended_among = [], Reader.find_ended
     async with testing.connect(autojump=False, always_park=True) as client:

@@ -5,7 +5,6 @@ import re
 import pytest
 
 from osprotocol import Context, Retry, current_step, step, workflow
-from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.durations import EndedRun, weighted_median_ms
 from osprotocol._sqlite.reader import SqliteReader
 from osprotocol._store.preview import ReadBudget
@@ -111,6 +110,7 @@ async def test_the_question_before_a_bulk_retry_counts_only_what_will_be_retried
 
 
 @pytest.mark.parametrize("state", [states.rolled_back_in_child, states.paused, states.approved_before_saga])
+@pytest.mark.usefixtures("only_when_told")
 async def test_viewing_gives_the_writer_nothing_to_do(state, monkeypatch):
     async with world() as made:
         run = await state(made.client)
@@ -128,7 +128,7 @@ async def test_viewing_gives_the_writer_nothing_to_do(state, monkeypatch):
 
 
 @pytest.fixture
-def queries(monkeypatch):
+def queries(monkeypatch, only_when_told):
     """The names of the queries that pages have made."""
     names = []
     real = SqliteReader.rows_for_display
@@ -154,7 +154,6 @@ async def test_the_offer_takes_no_more_queries_for_more_children(ending, queries
         return len(queries)
 
     async with world() as made:
-        engine_of(made.client)._membership.stop_checks()  # they run in real time, and would count as the page's queries
         browser = await made.browser("operator")
         assert await queries_with(120) == await queries_with(60)
 

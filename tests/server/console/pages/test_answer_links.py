@@ -65,6 +65,7 @@ async def test_the_page_says_as_whom_one_answers() -> None:
             assert absent not in answer.text, absent
 
 
+@pytest.mark.usefixtures("only_when_told")
 async def test_looking_changes_nothing() -> None:
     """Programs that check mail open every link, with GET or HEAD, as often as they like."""
     async with world() as made, stranger(made) as browser:
