@@ -9,13 +9,12 @@ from contextlib import contextmanager
 
 import pytest
 
+from osprotocol._engine.worker.membership import Membership
 from osprotocol._foundation.clock import monotonic_s
 
 NEVER_S = 1_000_000.0
 
 _PERIODS = (
-    "_engine.worker.membership._ALONE_CHECK_INTERVAL_S",
-    "_engine.worker.membership._CHECK_INTERVAL_S",
     "_postgres.changes.listener.HEARTBEAT_INTERVAL_S",
     "_postgres.changes.listener._CHECK_EVERY_S",
     "_runtime.core.pools.running_steps._CHECK_INTERVAL_S",
@@ -48,6 +47,12 @@ _DELAYS = (
 """Of work that must be done, so it is done at once."""
 
 
+def _check_only_for_changed_workers(membership: Membership) -> None:
+    """A worker leaves it to its next periodic check if the workers change during a check, or while it joins."""
+    if membership._store.liveness.revision != membership._revision and not membership._stopped:
+        membership._check()
+
+
 @contextmanager
 def real_time_stopped() -> Iterator[None]:
     """Engines and servers that open inside act only when something tells them to."""
@@ -56,6 +61,7 @@ def real_time_stopped() -> Iterator[None]:
             patch.setattr(f"osprotocol.{name}", NEVER_S)
         for name in _DELAYS:
             patch.setattr(f"osprotocol.{name}", 0.0)
+        patch.setattr(Membership, "_schedule_check", _check_only_for_changed_workers)
         # The listener takes zero for long ago, whereas that is only when the machine started.
         patch.setattr("osprotocol._postgres.changes.listener.monotonic_s", lambda: monotonic_s() + NEVER_S)
         yield
