@@ -12,8 +12,8 @@ PYTHONS := python3 python3.15 python
 IS_USABLE := import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 15))
 
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
-# One worker more than there are cores, since many tests wait for other processes. The quick tests rarely do.
-WORKERS = $(if $(filter test,$@),$(CORES),$(shell expr $(CORES) + 1))
+# One worker more than there are cores, since many tests wait for other processes. The quick and medium tests rarely do.
+WORKERS = $(if $(filter test test-medium,$@),$(CORES),$(shell expr $(CORES) + 1))
 # `make test PYTEST_ARGS="-k approval"` runs what you choose in one process.
 PYTEST_ARGS ?= -n $(WORKERS) --dist worksteal $(if $(filter test,$@),,--durations 10)
 # Narrows a set of tests to some files, or to --slice=NUMBER.
@@ -47,7 +47,7 @@ test: export PYTHONHASHSEED := $(TEST_SEED)
 test-%: export PYTHONHASHSEED := $(TEST_SEED)
 
 .DEFAULT_GOAL := help
-.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-older test-celery-reference test-celery-suite test-sign-in test-image test-windows chaos-postgres test-wheel test-last-release add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
+.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-medium test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-older test-celery-reference test-celery-suite test-sign-in test-image test-windows chaos-postgres test-wheel test-last-release add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
 
 # `make help` lists the targets whose comment begins with ##, and `make help-all` also those with #.
 list_targets = awk -F ':.* $(1) ' '/^[a-z-]+:.* $(1) / { printf "  make %-$(2)s %s\n", $$1, $$2 }' Makefile
@@ -104,10 +104,10 @@ check-macos: setup # Check the types as on macOS, which finds calls that only Li
 check-workflow: # Check the GitHub workflow (needs actionlint)
 	actionlint
 
-test: lint ## Check style and layers, then run the quick tests
+test: lint ## Check style and layers, then run the quick tests: a sample of each file
 	$(BIN)/pytest $(if $(SELECT),--set quick $(SELECT)) $(PYTEST_ARGS)
 
-gate: setup ## Run what a change must pass: make test, types, the wheel, changed tests, and a slice of the rest
+gate: setup ## Run what a change must pass: the quick and medium tests, types, the wheel, changed tests, and a slice of the rest
 	@$(BIN)/python -m tests.gate gate
 
 test-full: BUDGET_S = 20
@@ -123,10 +123,13 @@ test-counts: setup # Run the tests that count calls, objects or memory: each fil
 	  $(BIN)/pytest -q --set counts -p no:randomly "$$file" || code=1; \
 	done; exit $$code
 
+test-medium: setup # Run the rest of the tests from which `make test` takes its sample
+	$(BIN)/pytest --set medium $(SELECT) $(PYTEST_ARGS)
+
 test-slow: setup # Run the slow tests: processes, browsers, examples, public types, HTTP conformance, the small lab
 	$(BIN)/pytest --set slow $(SELECT) $(PYTEST_ARGS)
 
-test-all: check test-counts # Check, then run the quick and the slow tests; `make test-full` runs the others too
+test-all: check test-counts # Check, then run the quick, medium and slow tests; `make test-full` runs the others too
 	$(BIN)/pytest -m 'not counts and not long and not postgres and not agents and not provider and not image' $(PYTEST_ARGS)
 
 test-long: setup # Run the suites that take minutes (BUDGET_S seconds each)

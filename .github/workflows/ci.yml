@@ -64,7 +64,7 @@ jobs:
           python-version-file: .python-version
           cache: pip
           cache-dependency-path: constraints.txt
-      - run: make test
+      - run: make test test-medium
 
   windows:
     runs-on: windows-latest

@@ -49,8 +49,12 @@ class Case:
         return not self.names.isdisjoint(names)
 
 
+def set_of_item(item: pytest.Item) -> str:
+    return set_of({mark.name for mark in item.iter_markers()})
+
+
 def case_of(item: pytest.Item) -> Case:
-    return Case(item.nodeid, set_of({mark.name for mark in item.iter_markers()}), _source_of(item))
+    return Case(item.nodeid, set_of_item(item), _source_of(item))
 
 
 def _source_of(item: pytest.Item) -> str | None:

@@ -1,16 +1,19 @@
 """pytest's options `--set`, `--slice` and `--celery`. Without them, what you name runs whole."""
 
 import inspect
+from collections import Counter
 from collections.abc import Generator
 from pathlib import Path
 
 import pytest
 
 from tests.celery.versions import NEWEST, VERSIONS, version_of_slice
-from tests.gate.listing import case_of, write_cases
+from tests.gate.listing import case_of, set_of_item, write_cases
 from tests.gate.rotation import NoHistoryError, changed_files
 from tests.gate.selection import select
-from tests.gate.sets import MARK_BY_FOLDER, QUICK_STRIDE, SETS, may_have_tests_of
+from tests.gate.sets import ALWAYS_QUICK, MARK_BY_FOLDER, SETS, STRIDE, may_have_tests_of
+
+_UNMARKED_BY_FILE = pytest.StashKey[Counter[Path]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -60,25 +63,30 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_pycollect_makeitem(obj: object) -> Generator[None, object, object]:
-    """Of an async test's parameter sets, only a sample is quick, since nearly each one creates a database."""
+    """Of an async test's parameter sets, all but a sample are slow, since nearly each one creates a database."""
     items = yield
     if inspect.iscoroutinefunction(obj) and isinstance(items, list):
         for index, item in enumerate([one for one in items if not one.get_closest_marker("slow")]):
-            if index % QUICK_STRIDE:
+            if index % STRIDE:
                 item.add_marker("slow")
     return items
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Gives each test the mark of its folder."""
+    """Gives each test the mark of its folder. Of a file's tests that are then in no set, only a sample stays quick."""
     for folder in item.listchain():
         if mark := MARK_BY_FOLDER.get(folder.path):
             item.add_marker(mark)
+    if set_of_item(item) == "quick" and item.path not in ALWAYS_QUICK:
+        unmarked_by_file = item.config.stash.setdefault(_UNMARKED_BY_FILE, Counter())
+        if unmarked_by_file[item.path] % STRIDE:
+            item.add_marker("medium")
+        unmarked_by_file[item.path] += 1
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     wanted = _wanted_set(config)
-    cases = [case for case in map(case_of, items) if wanted in (None, case.set_name)]
+    cases = [case_of(item) for item in items if wanted in (None, set_of_item(item))]
     if config.option.slice is None:
         selected = {case.id for case in cases}
     else:
@@ -98,7 +106,7 @@ def _known_changes() -> frozenset[str]:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     options = item.config.option
     is_asked_for = options.set or options.markexpr
-    if not is_asked_for and case_of(item).set_name == "long":
+    if not is_asked_for and set_of_item(item) == "long":
         pytest.skip("a long test, which can take minutes; add --set long to run it")
 
 

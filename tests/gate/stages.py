@@ -57,6 +57,7 @@ STAGES = (
     _background("test-environments", turns=[2], watches=("*/environments*",), areas=("environments",)),
     _background("test-sign-in", "provider", turns=[5], watches=("tests/browser/test_company.py", "src/*/sso/*")),
     _background("test-image", "image", turns=[7], watches=("tests/deploy/test_image.py", "deploy/*")),
+    Stage("test-medium", "medium", lane="foreground"),
     # The tests on PostgreSQL wait the most, so they leave room for the background.
     Stage("test-postgres", "postgres", lane="foreground", is_sliced=True, areas=("postgres",)),
     Stage("test-slow", "slow", lane="foreground", is_sliced=True),

@@ -55,6 +55,13 @@ def test_a_set_runs_its_own_tests_and_says_how_to_run_the_others(run_mixed):
     assert "name it without --set" in output
 
 
+def test_every_seventh_test_of_a_file_is_quick_and_the_others_are_medium(tmp_path):
+    file = tmp_path / "test_many.py"
+    file.write_text("import pytest\n@pytest.mark.parametrize('n', range(8))\ndef test(n): ...")
+    cases = sorted(collect(*with_our_settings(file)), key=lambda case: case.id)
+    assert [case.set_name for case in cases] == ["quick", *["medium"] * 6, "quick"]
+
+
 def test_a_named_file_says_which_framework_is_missing():
     output = output_of(sys.executable, "-c", WITHOUT_A_FRAMEWORK, "tests/agents/test_langchain.py")
     assert "deepagents" in output

@@ -67,6 +67,19 @@ def test_the_full_run_has_every_test(suite):
     assert {case.set_name for case in suite} <= {stage.set_name for stage in STAGES}
 
 
+def test_every_slice_has_all_quick_and_medium_tests(suite, in_every_slice):
+    assert {case.id for case in suite if case.set_name in {"quick", "medium"}} <= in_every_slice
+
+
+def test_each_file_with_a_medium_test_has_a_quick_one(suite):
+    quick, medium = ({case.file for case in suite if case.set_name == name} for name in ("quick", "medium"))
+    assert medium <= quick
+
+
+def test_the_quick_tests_stay_few(suite):
+    assert sum(case.set_name == "quick" for case in suite) <= 1_500, "make the sample of tests/gate/plugin.py smaller"
+
+
 def test_every_test_file_is_collected(suite):
     files = {path.relative_to(ROOT).as_posix() for path in own_files(ROOT / "tests", "**/test_*.py")}
     assert files == {case.file for case in suite}
