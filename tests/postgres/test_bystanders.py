@@ -57,6 +57,14 @@ async def test_after_a_result_a_process_keeps_one_connection(url, server):
             await until(lambda: owner.execute(count).fetchone() == (1,))
 
 
+async def test_a_worker_listens_although_its_listener_wakes_later_than_it_would_linger(url, monkeypatch):
+    monkeypatch.setattr(listener, "_LINGER_S", 0)  # as if the process stood still for that long
+    async with connect(url) as worker:
+        await until(lambda: worker._engine.store._listener._is_listening)
+        async with connect(url, worker=False) as web:
+            assert await (await web.start(mail, 1)).result == 1
+
+
 @pytest.mark.usefixtures("quick_to_rest")
 async def test_a_handle_learns_what_happened_before_its_process_listened(url, monkeypatch):
     async with connect(url) as worker, connect(url, worker=False) as web:

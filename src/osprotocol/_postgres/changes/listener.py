@@ -104,6 +104,7 @@ class NotificationListener:
         self._own_backends = own_backends
         self.is_resting = True
         self._awake_until = 0.0  # The listener does not rest before this time.
+        self._is_called = False  # Whether the thread has yet to notice a call of `stay_awake`.
         self._connect = connect
         self._channel = channel
         self._may_listen = may_listen
@@ -132,6 +133,7 @@ class NotificationListener:
     def stay_awake(self, at_least_s: float) -> None:
         """Stay awake for `at_least_s` or `_LINGER_S`, whichever is longer, and after that as long as `is_needed`."""
         self._awake_until = max(self._awake_until, monotonic_s() + max(at_least_s, _LINGER_S))
+        self._is_called = True
         if self.is_resting:
             self._wakeup.set()
 
@@ -201,16 +203,18 @@ class NotificationListener:
 
         `is_needed` only keeps an awake listener awake. A rest is ended by `stay_awake`, `send` or a worker that leaves.
         """
-        if monotonic_s() < self._awake_until or self._unsent is not None or self._heartbeat.is_leaving:
+        # A call counts even if its time has run out, because the process may have stood still since.
+        is_called, self._is_called = self._is_called, False
+        if is_called or monotonic_s() < self._awake_until or self._unsent is not None or self._heartbeat.is_leaving:
             self.is_resting = False
             return
         was_resting = self.is_resting
         # The flag is set first, so that a concurrent `stay_awake` either sees it and wakes the thread, or has already
-        # moved `_awake_until`, which the last line reads again.
+        # set `_is_called`, which is read again below.
         self.is_resting = True
-        if not was_resting and self._is_needed():
-            self._awake_until = monotonic_s() + _LINGER_S
-        self.is_resting = monotonic_s() >= self._awake_until
+        if self._is_called or (not was_resting and self._is_needed()):
+            self._awake_until = max(self._awake_until, monotonic_s() + _LINGER_S)
+            self.is_resting = False
 
     def _run_once(self) -> None:
         """Do whatever is due, and then wait for notifications until the next thing is due. Or rest for a while."""
