@@ -107,7 +107,7 @@ def test_a_start_opens_nothing_and_takes_few_calls() -> None:
         shared.engine.writer.thread.call_and_wait(lambda: sys.setprofile(None))
     assert "SqliteStore.commit" in names
     assert "EmbeddedEngine.__init__" not in names
-    assert counts[5] <= 250
+    assert max(counts) <= 250
 
 
 def test_it_follows_the_url_and_handles_stay_with_their_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -211,8 +211,9 @@ async def _vote(execution: Any) -> None:
 
 
 async def _instructions_of_runs(meter: _Meter, steps: int) -> float:
-    """The least of three rounds: the first fills caches, and background work may fall into any."""
-    return min([await meter.instructions_of([_run(in_a_row, steps) for _ in range(_AT_ONCE)]) for _ in range(3)])
+    """The second of two rounds, since the first fills caches."""
+    _, second = [await meter.instructions_of([_run(in_a_row, steps) for _ in range(_AT_ONCE)]) for _ in range(2)]
+    return second
 
 
 async def test_a_run_of_one_step_costs_a_known_number_of_instructions(metered: Any) -> None:
@@ -230,8 +231,8 @@ async def test_a_further_step_costs_a_known_number_of_instructions(metered: Any)
 async def test_a_vote_on_a_parked_run_costs_a_known_number_of_instructions(metered: Any) -> None:
     """From the vote to the result, with the step that follows."""
     async with metered() as meter:
-        rounds = [await meter.instructions_of(list(map(_vote, await meter.parked(_AT_ONCE)))) for _ in range(3)]
-    assert min(rounds) <= _ROOM * _OF_A_VOTE
+        _, second = [await meter.instructions_of(list(map(_vote, await meter.parked(_AT_ONCE)))) for _ in range(2)]
+    assert second <= _ROOM * _OF_A_VOTE
 
 
 async def test_a_replayed_step_costs_a_known_number_of_instructions() -> None:
@@ -241,8 +242,7 @@ async def test_a_replayed_step_costs_a_known_number_of_instructions() -> None:
         return await _Meter().instructions_of([_vote(execution)])
 
     async with testing.connect(always_park=True) as client:
-        few = min([await replaying(100) for _ in range(3)])
-        many = min([await replaying(300) for _ in range(3)])
+        _, few, many = [await replaying(steps) for steps in (100, 100, 300)]  # the first fills caches
     assert (many - few) / 200 <= _ROOM * _OF_A_REPLAYED_STEP
 
 
@@ -263,7 +263,8 @@ async def test_runs_leave_no_cyclic_garbage(flow: Any, metered: Any) -> None:
         gc.freeze()  # or each collection would look through all that other tests have imported
         gc.disable()
         try:
-            assert min([await garbage() for _ in range(3)]) == 0
+            await garbage()  # that of filling caches
+            assert await garbage() == 0
         finally:
             gc.enable()
             gc.unfreeze()

@@ -149,7 +149,7 @@ async def test_ten_times_the_runs_take_no_more_round_trips(database: Any, statem
                 statements.clear()
                 await act()
                 counts.append(sum("pg_notify" not in sql for sql in statements))
-    assert 0 < counts[1] <= counts[0] + 2, Counter(statements).most_common(1)
+    assert 0 < counts[1] <= counts[0], Counter(statements).most_common(1)
 
 
 async def test_answered_runs_go_before_newer_ones(database: Any) -> None:

@@ -1,6 +1,7 @@
 """An idle worker claims a new run in one round trip, and a wrong prediction changes nothing."""
 
 from contextlib import asynccontextmanager
+from statistics import median
 
 import psycopg
 import pytest
@@ -277,13 +278,13 @@ async def test_a_claim_and_an_end_take_one_round_trip_each(url, monkeypatch):
     monkeypatch.setattr(Pipeline, "exchange", lambda self, sent: trips.append(self) or exchange(self, sent))
     async with connect(url) as worker, connect(url, worker=False) as client:
         counts = []
-        for _ in range(20):  # some meet what the worker does besides
+        for _ in range(10):
             trips.clear()
             run = await client.start(flow, "word")
             await (await client.get(run.id)).result
             await worker._engine.writer.drain()
             counts.append(trips.count(writer_of(worker._engine.store)._pipeline))
-    assert 2 in counts
+    assert median(counts) == 2, counts  # the first runs meet the worker as it joins
 
 
 @pytest.mark.parametrize("is_committed", [False, True])

@@ -23,8 +23,8 @@ from tests.postgres.bursts import COVERED, SCENARIOS, Burst, define, echo
 from tests.postgres.harness import empty_databases
 
 pytestmark = pytest.mark.postgres
-_OF_THE_CLOCK = ("ring", "horizon", "wait_for_standby")
-"""The test's clock rings until all is calm. The watermark and the look for a standby follow real time."""
+_UNCOUNTED = {"ring", "horizon"}
+"""The test's clock rings until all is calm. The watermark is asked for until the commits in progress have ended."""
 _OF_THE_LISTENER = "listener: "
 _ONCE_FOR_EACH_RUN = {
     "fix_during_rollback": ("living_workers",),
@@ -44,7 +44,7 @@ def trips(monkeypatch, only_when_told):
 
     def counting(self, statements):
         sent = [names.get(sql, sql[:20]) for (sql, _), _, _ in statements]
-        if {*sent} - {*_OF_THE_CLOCK, "replan_if_grown"}:
+        if {*sent} - _UNCOUNTED:
             prefix = _OF_THE_LISTENER if threading.current_thread().name == "osprotocol-neighbours" else ""
             counted[prefix + ("COMMIT" if "COMMIT" in sent else sent[-1])] += 1
         return exchange(self, statements)
@@ -158,7 +158,7 @@ async def test_one_call_takes_both_processes_at_most_eight_trips(database, trips
     with database() as url:
         async with connect(url), connect(url, worker=False) as client:
             run, counts = await client.start(cart), []
-            for _ in range(20):  # some meet what the worker does besides
+            for _ in range(20):  # the first opens connections, and a listener's trip may fall into the next call
                 trips.clear()
                 await run.call("add")
                 counts.append(trips.copy())

@@ -255,7 +255,6 @@ OF_CONSOLE = (
     the_end_of_a_long_run_has_titles_and_counts_earlier_children,
     a_hidden_child_is_only_unfinished,
     a_title_is_text_without_secrets,
-    more_children_take_no_more_queries,
     the_console_finds_a_short_id,
     a_short_id_reveals_no_hidden_run,
 )

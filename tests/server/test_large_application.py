@@ -261,9 +261,8 @@ class Meter:
         return self._count
 
     async def lines_of(self, app, name):
-        """How often each line runs at least: the first round fills caches, and background work may fall into any."""
-        first, second, third = [await self._round(app, name) for _ in range(3)]
-        return first & second & third
+        """How often each line runs in both of two rounds, since the first fills caches."""
+        return await self._round(app, name) & await self._round(app, name)
 
     async def _round(self, app, name):
         state, operation = OPERATIONS[name]

@@ -168,7 +168,7 @@ def test_an_enqueue_of_a_blocking_client_costs_no_more_after_a_busier_rest(
         finally:
             background.close_clients()
 
-    assert cost(_MANY) < 2 * cost(_FEW)  # a poll for the new handle may be in the count
+    assert cost(_MANY) < 1.1 * cost(_FEW)
 
 
 def test_a_worker_reads_its_backlog_before_it_takes_the_write_lock(tmp_path: Path) -> None:
