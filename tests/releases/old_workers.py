@@ -16,7 +16,7 @@ from tests.releases import catalog
 from tests.releases.programs.scenario import until
 from tests.releases.rolling import flows
 
-PREVIOUS_RELEASE = "989301d4"
+PREVIOUS_RELEASE = catalog.RELEASES[-1]
 
 
 class OldWorker:
