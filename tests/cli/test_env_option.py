@@ -124,12 +124,11 @@ def test_a_step_process_has_the_variables_of_a_pipe() -> None:
 
 
 @pytest.mark.slow
-def test_a_value_outside_the_locale_is_passed_on_as_utf8(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_value_outside_the_locale_stops_the_command(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (folder / ".env").write_text("SHOP_NAME=Café", encoding="utf-8")
-    (folder / "shop.py").write_text(f"{PROGRAM}\nprint(os.environb[b'SHOP_NAME'])")
     monkeypatch.setenv("LC_ALL", "C")
-    done = python("-X", "utf8=0", "-m", "osprotocol", "workflows", "shop.py", "--env-file", ".env")
-    assert repr("Café".encode()) in done.stdout
+    command = [sys.executable, "-X", "utf8=0", "-m", "osprotocol", "list", "--env-file", ".env"]
+    assert "line 1 of .env has a character" in subprocess.run(command, capture_output=True, text=True).stderr
 
 
 @pytest.mark.slow

@@ -14,18 +14,17 @@ from tests.cli.conftest import Osp
 from tests.cli.terminal import InBackground
 
 FLOW = """
-import logging, sys, threading, warnings
+import logging, threading, warnings
 from osprotocol import Context, step, workflow
 
 logging.basicConfig(level=logging.INFO, format="text: %(message)s")
 log = logging.getLogger("shop")
-log.info("imported")
 
 @step
 def noisy() -> None:
     log.info("two\\nlines", extra={"order": 7, "api_key": "canary"})
     warnings.warn("old")
-    print("printed", "password=canary", file=sys.stderr)
+    logging.warning("on the root, password=canary")
     logging.getLogger("uvicorn.error").error("from uvicorn")
     thread = threading.Thread(target=lambda: 1 / 0, name="lost")
     thread.start()
@@ -54,7 +53,7 @@ async def noise(ctx: Context) -> None: ...
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [("worker",), ("serve", "--port", "0")], ids=lambda words: words[0])
-def test_every_line_of_a_process_is_json(folder: Path, osp: Osp, command: tuple[str, ...]) -> None:
+def test_every_record_of_a_process_is_json(folder: Path, osp: Osp, command: tuple[str, ...]) -> None:
     (folder / "noise.py").write_text(FLOW, encoding="utf-8")
     (folder / "start.py").write_text(STARTER, encoding="utf-8")
     with InBackground(folder, *command, "noise.py", "--log-format", "json") as process:
@@ -73,7 +72,6 @@ def test_every_line_of_a_process_is_json(folder: Path, osp: Osp, command: tuple[
         return found
 
     assert all({"time", "level", "logger", "message"} <= line.keys() for line in lines)
-    assert (lines[0]["logger"], lines[0]["message"]) == ("shop", "imported")
     assert "canary" not in str(lines)
     assert "code=" not in str(lines)
     about = {"run_id": run_id, "workflow": "noise"}
@@ -83,8 +81,8 @@ def test_every_line_of_a_process_is_json(folder: Path, osp: Osp, command: tuple[
     assert one("KeyError").items() >= {**about, "step": "apart", "level": "ERROR"}.items()
     assert ", in apart" in str(one("KeyError")["stack"])
     assert "ZeroDivisionError" in str(one("thread lost")["stack"])
-    loggers = [one(part)["logger"] for part in ("UserWarning: old\n", "printed", "uvicorn", "stopping")]
-    assert loggers == ["py.warnings", "stderr", "uvicorn.error", "osprotocol"]
+    loggers = [one(part)["logger"] for part in ("UserWarning: old\n", "on the root", "uvicorn", "stopping")]
+    assert loggers == ["py.warnings", "root", "uvicorn.error", "osprotocol"]
 
 
 @pytest.mark.slow
@@ -94,11 +92,11 @@ def test_an_error_at_the_start_is_json(folder: Path) -> None:
     assert (code, json.loads(said)["level"]) == (2, "ERROR")
 
 
-def test_a_program_that_calls_osp_gets_its_streams_back(osp: Osp) -> None:
-    before = sys.stderr, logging.StreamHandler.emit
+def test_a_program_that_calls_osp_gets_its_logging_back(osp: Osp) -> None:
+    before = logging.lastResort, sys.excepthook
     assert osp("worker", "--log-format", "json").code != 0
     assert osp("worker", "--log-format", "json", "--concurrency", "0").code != 0
-    assert (sys.stderr, logging.StreamHandler.emit) == before
+    assert (logging.lastResort, sys.excepthook) == before
 
 
 def test_any_record_becomes_one_line_of_valid_json() -> None:

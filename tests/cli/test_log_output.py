@@ -1,8 +1,6 @@
 """What `osp worker` prints beside the application's own logging."""
 
-import logging
 import signal
-import sys
 from pathlib import Path
 
 import pytest
@@ -18,169 +16,63 @@ async def noise(ctx: Context) -> None: ...
 """
 """The same workflow for the test's own process, whose logging must stay as it is."""
 
-HANDLERS = """
-import atexit, io, itertools, logging, logging.config, logging.handlers, queue, sys
+PROGRAM = """
+import logging, logging.config, sys
 from osprotocol import Context, lifespan, step, workflow
 
-class Printing(logging.Handler):
-    stream = sys.stderr
-    def emit(self, record):
-        print(record.getMessage(), file=self.stream)
+CONSOLE = {"version": 1, "handlers": {"console": {"class": "logging.StreamHandler"}}}
 
-class Collecting(logging.Handler):
-    def emit(self, record): ...
+def django_with(settings):
+    import django, django.conf
+    django.conf.settings.configure(LOGGING=settings)
+    django.setup()
 
-def console(level=0, filter=None):
-    handler = logging.StreamHandler(sys.stdout)
-    handler.setLevel(level)
-    if filter:
-        handler.addFilter(filter)
-    return handler
-
-def queued(handler, filter=None):
-    ours = logging.handlers.QueueHandler(queue.Queue())
-    if filter:
-        ours.addFilter(filter)
-    listener = logging.handlers.QueueListener(ours.queue, handler, respect_handler_level=True)
-    listener.start()
-    atexit.register(listener.stop)
-    return ours
-
-calls = itertools.count()
-logging.config.dictConfig({
-    "version": 1,
-    "handlers": {"own": {"class": "logging.StreamHandler"}},
-    "loggers": {"dict config": {"handlers": ["own"]}},
-})
-HANDLER_BY_LOGGER = {
-    "stdout": console(),
-    "stderr": logging.StreamHandler(),
-    "null": logging.NullHandler(),
-    "file": logging.FileHandler("app.log"),
-    "dev stdout": logging.FileHandler("/dev/stdout"),
-    "memory stream": logging.StreamHandler(io.StringIO()),
-    "higher level": console(logging.ERROR),
-    "rejecting filter": console(filter=lambda record: False),
-    "filter with state": console(filter=lambda record: next(calls) == 0),
-    "printing class": Printing(),
-    "silent class": Collecting(),
-    "buffer": logging.handlers.MemoryHandler(100, target=console()),
-    "queue to console": queued(console()),
-    "queue to printing class": queued(Printing()),
-    "queue to file": queued(logging.FileHandler("queued.log")),
-    "queue to higher level": queued(console(logging.ERROR)),
-    "queue with rejecting filter": queued(console(), lambda record: False),
-    "no propagation": console(),
-    "parent": console(),
-}
-for name, handler in HANDLER_BY_LOGGER.items():
-    logging.getLogger(name).addHandler(handler)
-logging.getLogger("no propagation").propagate = False
-logging.getLogger("no propagation or handler").propagate = False
+{at_import}
 
 @lifespan
 async def set_up():
-    for name in ("null", "file", "stdout", "plain"):
-        logging.getLogger(name).warning("<%s outside runs>", name)
-    logging.root.addHandler(console(filter=logging.Filter("later root handler")))
-    yield
-
-@step
-def log_everywhere() -> None:
-    for name in (*HANDLER_BY_LOGGER, "parent.child", "dict config", "no propagation or handler", "later root handler"):
-        logging.getLogger(name).warning("<%s>", name)
-    logging.getLogger("plain").warning("<plain> postgresql://app:canary@db/shop")
-
-@step(process=True)
-def log_apart() -> None:
-    for name in ("stdout", "null", "file"):
-        logging.getLogger(name).warning("<%s in a process>", name)
-    logging.getLogger("added").addHandler(console())
-    logging.getLogger("added").warning("<added in a process>")
-
-@workflow
-async def noise(ctx: Context) -> None:
-    await ctx.step(log_everywhere)
-    await ctx.step(log_apart)
-    print("the end", file=sys.stderr)
-"""
-ONCE = [
-    *("plain", "stdout", "stderr", "null", "file", "dev stdout", "memory stream", "higher level", "rejecting filter"),
-    *("filter with state", "printing class", "silent class", "buffer", "queue to console", "queue to printing class"),
-    *("queue to file", "queue to higher level", "queue with rejecting filter", "no propagation", "parent.child"),
-    *("no propagation or handler", "dict config", "later root handler", "plain outside runs", "stdout outside runs"),
-    *("stdout in a process", "null in a process", "file in a process", "added in a process"),
-]
-
-FRAMEWORKS = """
-import logging, sys
-import django, django.conf
-from celery.utils.log import get_task_logger
-from osprotocol import Context, step, workflow
-
-django.conf.settings.configure(DEBUG={debug})
-django.setup()
-
-@step
-def log() -> None:
-    logging.getLogger("django.request").warning("<warning>")
-    logging.getLogger("django.request").error("<error>")
-    get_task_logger("shop").warning("<celery>")
-
-@workflow
-async def noise(ctx: Context) -> None:
-    await ctx.step(log)
-    print("the end", file=sys.stderr)
-"""
-
-CONFIGURING = """
-import logging, sys
-from logging import basicConfig
-from osprotocol import Context, lifespan, step, workflow
-
-def configure(place):
-    if place in {places!r}:
-        basicConfig(level=logging.INFO, format="shop %(message)s", force={force})
-
-configure("import")
-
-@lifespan
-async def set_up():
-    configure("lifespan")
+    {in_lifespan}
     yield
 
 @step
 def in_thread() -> None:
-    configure("thread")
-    logging.info("charged")
+    logging.getLogger("shop").warning("<thread> postgresql://app:canary@db/shop")
+    {in_thread}
 
 @step(process=True)
 def in_process() -> None:
-    configure("process")
+    {in_process}
+    logging.getLogger("shop").warning("<process>")
 
-@workflow
+@step
+def fail() -> None:
+    raise KeyError("<" + "failure>")
+
+@workflow(on_failed=lambda error: print("the end", file=sys.stderr))
 async def noise(ctx: Context) -> None:
     await ctx.step(in_thread)
     await ctx.step(in_process)
-    print("the end", file=sys.stderr)
+    await ctx.step(fail)
 """
-FILTERING = """
-import logging, sys
-from osprotocol import Context, step, workflow
+SETUPS = {
+    "nothing": {},
+    "basicConfig": {"at_import": "logging.basicConfig()"},
+    "basicConfig in a lifespan": {"in_lifespan": "logging.basicConfig()"},
+    "dictConfig for root": {"at_import": "logging.config.dictConfig(CONSOLE | {'root': {'handlers': ['console']}})"},
+    "dictConfig for a logger": {
+        "at_import": "logging.config.dictConfig(CONSOLE | {'loggers': {'shop': {'handlers': ['console']}}})"
+    },
+    "Django": {"at_import": "django_with(CONSOLE | {'loggers': {'shop': {'handlers': ['console']}}})"},
+    "a NullHandler": {"at_import": "logging.getLogger('shop').addHandler(logging.NullHandler())"},
+    "a handler in a process": {"in_process": "logging.getLogger('shop').addHandler(logging.StreamHandler())"},
+}
 
-@step
-def log() -> None:
-    for handler in logging.root.handlers:
-        handler.addFilter(lambda record: record.msg != "<hidden>")
-    logging.getLogger("shop").warning("<hidden>")
-    logging.getLogger("shop").warning("<shown>")
 
-@workflow
-async def noise(ctx: Context) -> None:
-    await ctx.step(log)
-    print("the end", file=sys.stderr)
-"""
-ADVICE = "or pass force=True"
+def program(**code: str) -> str:
+    text = PROGRAM
+    for place in ("at_import", "in_lifespan", "in_thread", "in_process"):
+        text = text.replace(f"{{{place}}}", code.get(place, "pass"))
+    return text
 
 
 def output_of_worker(folder: Path, osp: Osp, program: str, *options: str) -> str:
@@ -200,65 +92,31 @@ def output_of_worker(folder: Path, osp: Osp, program: str, *options: str) -> str
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("log_format", ["text", "json"])
-def test_each_record_is_printed_once_whatever_handlers_it_reaches(folder: Path, osp: Osp, log_format: str) -> None:
-    printed = output_of_worker(folder, osp, HANDLERS, "--log-format", log_format)
-    assert {name: printed.count(f"<{name}>") for name in ONCE} == dict.fromkeys(ONCE, 1)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("debug", [False, True])
-def test_records_of_django_and_celery_are_printed_once(folder: Path, osp: Osp, debug: bool) -> None:
-    """Django prints only with ``DEBUG``, and else mails its errors to nobody. Celery adds a `NullHandler`."""
-    pytest.importorskip("django")
-    pytest.importorskip("celery")
-    printed = output_of_worker(folder, osp, FRAMEWORKS.format(debug=debug))
-    assert [printed.count(f"<{name}>") for name in ("warning", "error", "celery")] == [1, 1, 1]
+@pytest.mark.parametrize("setup", SETUPS)
+def test_no_line_is_doubled_and_no_failure_is_lost(folder: Path, osp: Osp, setup: str) -> None:
+    printed = output_of_worker(folder, osp, program(**SETUPS[setup]))
+    failures = [line for line in printed.splitlines() if "<failure>" in line and " failed" in line]
+    assert (printed.count("<thread>"), printed.count("<process>"), len(failures)) == (1, 1, 1), printed
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("log_format", ["text", "json"])
-def test_a_filter_that_the_application_adds_to_our_handler_applies(folder: Path, osp: Osp, log_format: str) -> None:
-    printed = output_of_worker(folder, osp, FILTERING, "--log-format", log_format)
-    assert (printed.count("<hidden>"), printed.count("<shown>")) == (0, 1)
+def test_passwords_stay_masked_when_a_step_logs_on_the_root(folder: Path, osp: Osp, log_format: str) -> None:
+    """Without a handler there, that call would install Python's own."""
+    on_root = program(in_thread="logging.warning('<root> postgresql://app:canary@db/shop')")
+    printed = output_of_worker(folder, osp, on_root, "--log-format", log_format)
+    assert (printed.count("<thread>"), printed.count("<root>"), printed.count("canary")) == (1, 1, 0)
 
 
 @pytest.mark.slow
-def test_a_password_is_masked_in_what_no_handler_prints(folder: Path, osp: Osp) -> None:
-    printed = output_of_worker(folder, osp, HANDLERS)
-    assert ("<plain> postgresql://" in printed, "canary" in printed) == (True, False)
+def test_basic_config_takes_effect_in_a_lifespan(folder: Path, osp: Osp) -> None:
+    configured = program(in_lifespan="logging.basicConfig(format='ours: %(message)s')")
+    assert "ours: <thread>" in output_of_worker(folder, osp, configured)
 
 
 @pytest.mark.slow
-def test_outside_runs_any_handler_takes_a_record_as_in_any_program(folder: Path, osp: Osp) -> None:
-    printed = output_of_worker(folder, osp, HANDLERS)
-    assert (printed.count("<null outside runs>"), printed.count("<file outside runs>")) == (0, 0)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("places", ["lifespan", "thread", "process", "lifespan thread process"])
-def test_a_basic_config_without_effect_gets_one_warning(folder: Path, osp: Osp, places: str) -> None:
-    printed = output_of_worker(folder, osp, CONFIGURING.format(places=places, force=False))
-    assert printed.count(ADVICE) == 1
-
-
-@pytest.mark.slow
-def test_json_logs_warn_of_a_basic_config_too(folder: Path, osp: Osp) -> None:
-    program = CONFIGURING.format(places="lifespan", force=False)
-    assert output_of_worker(folder, osp, program, "--log-format", "json").count(ADVICE) == 1
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("places", "force"), [("import", False), ("import thread", False), ("lifespan", True)])
-def test_a_basic_config_with_effect_gets_no_warning(folder: Path, osp: Osp, places: str, force: bool) -> None:
-    printed = output_of_worker(folder, osp, CONFIGURING.format(places=places, force=force))
-    assert (printed.count("shop charged"), printed.count(ADVICE)) == (1, 0)
-
-
-def test_a_program_that_calls_osp_gets_its_logging_back(osp: Osp) -> None:
-    def functions() -> list[object]:
-        return [logging.basicConfig, logging.Logger.callHandlers, logging.Handler.handle, sys.stderr.write]
-
-    before = functions()
-    osp("list")
-    assert functions() == before
+def test_a_worker_patches_neither_the_handlers_nor_the_streams(folder: Path, osp: Osp) -> None:
+    functions = "logging.basicConfig, logging.Logger.callHandlers, logging.Handler.handle, logging.StreamHandler.emit"
+    check = f"[f for f in ({functions}) if f.__code__.co_filename != logging.__file__], vars(sys.stderr).get('write')"
+    looking = program(in_thread=f"logging.warning('%s', ({check}, sys.stderr is sys.__stderr__))")
+    assert "([], None, True)" in output_of_worker(folder, osp, looking, "--log-format", "json")

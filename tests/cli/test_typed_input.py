@@ -18,27 +18,33 @@ from osprotocol.cli.values import (
     parse_start_time,
     parse_value,
 )
-from osprotocol.errors import InvalidValueError
+from osprotocol.errors import InvalidOptionError, InvalidValueError
 
 TOPIC = {"type": "object", "properties": {"topic": {"type": "string"}}, "required": ["topic"]}
-ENCODINGS = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-be")
 
 
 def pipe(monkeypatch, data):
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(data), encoding="utf-8"))
 
 
-@pytest.mark.parametrize("encoding", ENCODINGS)
-def test_a_file_standard_input_and_a_secret_mean_the_same_in_every_encoding(encoding, tmp_path, monkeypatch):
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_a_file_standard_input_and_a_secret_may_have_a_byte_order_mark(encoding, tmp_path, monkeypatch):
     data = '{"topic": "Zoë 上"}\r\n'.encode(encoding)
     (tmp_path / "in.json").write_bytes(data)
     pipe(monkeypatch, data)
     assert [parse_input([word], TOPIC, "input") for word in (f"@{tmp_path}/in.json", "-")] == [{"topic": "Zoë 上"}] * 2
-    pipe(monkeypatch, "a上b\r\nmore\r\n".encode(encoding))  # in UTF-16, 上 has the byte of a line feed
+    pipe(monkeypatch, "a上b\r\nmore\r\n".encode(encoding))
     assert read_stdin_line() == "a上b"
     (tmp_path / "token").write_bytes("osp_abc\r\n".encode(encoding))
     monkeypatch.setenv("OSP_TOKEN_FILE", str(tmp_path / "token"))
     assert find_token(None).secret == "osp_abc"
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+def test_wide_text_is_rejected_with_how_to_save_it(encoding, monkeypatch):
+    pipe(monkeypatch, "Tokyo\n".encode(encoding))
+    with pytest.raises(InvalidOptionError, match="line 1 is not UTF-8 text; save it as UTF-8"):
+        read_source("-")
 
 
 def test_a_file_in_another_encoding_is_rejected_with_its_line(tmp_path):
@@ -56,7 +62,7 @@ def test_a_broken_json_file_is_an_error_with_line_and_column(word, text, tmp_pat
 
 
 @pytest.mark.parametrize("text", ['{"subject": 1}', "[1, 2]", '{"topics": ["a", "b"]}'])
-def test_a_json_file_that_names_no_argument_is_text_as_released_with_a_note(text, tmp_path, capsys):
+def test_a_json_file_that_names_no_argument_is_text_with_a_note(text, tmp_path, capsys):
     (tmp_path / "in.json").write_text(f"{text}\n")
     assert parse_input([f"@{tmp_path}/in.json"], TOPIC, "input") == {"topic": text}
     assert "has no field 'topic'" in capsys.readouterr().err
@@ -75,7 +81,7 @@ def test_arguments_that_are_slightly_off_do_not_become_the_text(osp, word):
 
 
 def test_answers_and_lines_of_inputs_may_have_byte_order_marks(osp, folder):
-    (folder / "answers.json").write_text('["approve",\r\n"Title"]', encoding="utf-16")
+    (folder / "answers.json").write_text('["approve",\r\n"Title"]', encoding="utf-8-sig")
     (folder / "each.jsonl").write_bytes((codecs.BOM_UTF8 + b'{"word": "a"}\r\n') * 2)
     assert osp("run", "flow.py:publish", "Tokyo", "--answers", "answers.json", "--no-wait").code == 0
     assert len(osp("run", "flow.py:echo", "--each", "each.jsonl").out.split()) == 2

@@ -40,18 +40,25 @@ def read(data: bytes) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_the_encoding_and_the_line_ends_make_no_difference(encoding, line_end):
     assert read(TEXT.replace("\n", line_end).encode(encoding)) == VALUES
 
 
-@pytest.mark.parametrize("data", [b"", b"\n", b"\xef\xbb\xbf", b"\xff\xfe", b"# nothing"])
+@pytest.mark.parametrize("data", [b"", b"\n", b"\xef\xbb\xbf", b"# nothing"])
 def test_a_file_may_be_empty(data):
     assert read(data) == {}
 
 
-def test_a_legacy_encoding_is_harmless_in_a_comment():
-    assert read("# Zugänge\nSHOP_NAME=plain # für alle\n".encode("cp1252")) == {"SHOP_NAME": "plain"}
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16-le"])
+def test_a_line_in_another_encoding_is_named_and_not_repeated(encoding):
+    with pytest.raises(InvalidOptionError, match=r"\.env: line 2 is not UTF-8 text; save it as UTF-8") as raised:
+        read(b"SHOP_A=1\r\n" + "SHOP_KEY=hunter2ä".encode(encoding))
+    assert "hunter2" not in str(raised.value)
+
+
+def test_a_line_may_refer_to_an_earlier_value_of_its_own_name():
+    assert read(b"SHOP_A=1\nSHOP_A=${SHOP_A}2") == {"SHOP_A": "12"}
 
 
 def test_the_environment_wins_also_in_a_reference(monkeypatch):
@@ -74,8 +81,6 @@ def test_a_later_file_overrides_an_earlier_one_and_may_refer_to_it():
         (b"$env:SHOP_KEY='hunter2'", "is not NAME=VALUE"),
         (b"postgresql://app:hunter2@db/runs", "is not NAME=VALUE"),
         (b"postgresql://app:hunter2@db/runs?sslmode=require", "is not NAME=VALUE"),
-        ("SHOP_KEY=hunter2ä".encode("cp1252"), "is not UTF-8 text; save the file as UTF-8"),
-        ("SHOP_KEY=hunter2\r\n".encode("utf-16-le"), "is not UTF-8 text"),  # appended by PowerShell
     ],
 )
 def test_a_bad_line_is_named_by_its_number_and_not_repeated(line, problem):
@@ -95,7 +100,7 @@ def warnings_for(folder: Path, caplog) -> list[str]:
     return caplog.messages
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_an_unread_url_is_pointed_out_without_its_value_even_in_a_broken_file(tmp_path, caplog, encoding):
     Path(".env").write_text("not valid\nOSP_URL=postgresql://app:hunter2@db/runs", encoding)
     (warning,) = warnings_for(tmp_path, caplog)

@@ -22,7 +22,7 @@ async def test_a_body_may_have_a_byte_order_mark_and_a_query_any_case():
     async with defined(echo) as workflow, site() as there:
         headers = {"authorization": f"Bearer {await there.token()}", "content-type": "application/json"}
         async with httpx2.AsyncClient(base_url=f"{there.served.url}/api/v1", headers=headers, trust_env=False) as http:
-            for encoding in ("utf-8-sig", "utf-16"):
+            for encoding in ("utf-8", "utf-8-sig"):
                 body = f'{{"workflow": "{workflow.name}", "input": {{"value": "Zoë"}}}}'.encode(encoding)
                 run_id = (await http.post("/runs", content=body)).json()["id"]
                 assert await (await there.client.get(run_id.upper())).result == "Zoë"

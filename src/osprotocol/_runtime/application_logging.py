@@ -22,6 +22,9 @@ from osprotocol._introspection.stacks import calling_module
 _FRONT_ENDS: Final = INSTRUMENTATION | {"logging", "loguru", "structlog"}
 """Packages that log on behalf of their callers. Their frames are skipped to find the module that logs."""
 
+HANDLED: Final = "_osp_is_handled"
+"""Marks a record that `osp` must not print, because it has done so, or a handler in a step's process has got it."""
+
 lowest_level = sys.maxsize
 """The lowest ``log_level`` among the open workers, which set it; `sys.maxsize` if there is no worker."""
 
@@ -29,6 +32,13 @@ lowest_level = sys.maxsize
 def propagation_chain(logger: logging.Logger) -> list[logging.Logger]:
     """Return a logger, followed by the ancestors to which its records propagate."""
     return [logger, *(propagation_chain(logger.parent) if logger.propagate and logger.parent else ())]
+
+
+def has_other_handler(record: logging.LogRecord, own: logging.Handler) -> bool:
+    """Return whether a record reaches a handler besides `own`. A library's `NullHandler` does not hide a run's line."""
+    handlers = (handler for logger in propagation_chain(logging.getLogger(record.name)) for handler in logger.handlers)
+    ignored = logging.NullHandler if hasattr(record, "run_id") else ()
+    return any(handler is not own and not isinstance(handler, ignored) for handler in handlers)
 
 
 def is_only_for_runs(logger: logging.Logger, level: int) -> bool:

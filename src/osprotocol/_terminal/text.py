@@ -23,7 +23,7 @@ _URL_PASSWORD = re.compile(r"""(://[^\s/:?#"<>]{0,200}:)(?!(?:PASSWORD|\*+)@)[^\
 advice."""
 
 log_line: Callable[[str, int], None] | None = None
-"""A hook that `cli/json_log.py` sets while the log is JSON. `say` then passes its text and level to it instead of
+"""A hook that `cli/log_output.py` sets while the log is JSON. `say` then passes its text and level to it instead of
 printing."""
 
 

@@ -11,8 +11,9 @@ from typing import Any
 from pydantic_core import from_json
 
 from osprotocol._foundation import limits
+from osprotocol._foundation.encodings import decode_text
 from osprotocol._values.problems import find_problem, path_to
-from osprotocol.errors import InvalidValueError, LimitExceededError
+from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError
 
 
 def parse(
@@ -36,7 +37,7 @@ def parse(
     try:
         value = from_json(data, allow_inf_nan=False)
     except (ValueError, TypeError) as error:  # pydantic raises TypeError for a lone surrogate in a `str`
-        raise InvalidValueError(value_name, (("$", f"is not JSON: {error}"),)) from None
+        raise InvalidValueError(value_name, (("$", _problem_of(data, error)),)) from None
     # `from_json` rejects the literals NaN and Infinity, but a number such as 1e999 still becomes infinite. The fast
     # check only says whether there is a problem, and `find_problem` says where.
     problem = None if _is_shallow_and_finite(value) else find_problem(value)
@@ -107,3 +108,12 @@ def _locate_duplicate_key(value: Any, path: str) -> tuple[str, str] | None:
         if problem is not None:
             return problem
     return None
+
+
+def _problem_of(data: bytes | str, error: Exception) -> str:
+    try:
+        if isinstance(data, bytes):
+            decode_text(data, "body")
+    except InvalidOptionError:
+        return "is not UTF-8 text; send it as UTF-8"
+    return f"is not JSON: {error}"

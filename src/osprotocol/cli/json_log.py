@@ -1,26 +1,13 @@
-"""Implements ``--log-format json``: everything that the process logs or writes to `sys.stderr` becomes JSON lines.
+"""Formats a log record as a line of JSON with its secrets redacted, for ``--log-format json``."""
 
-A log collector needs every line to be a JSON object, including lines from the user's own handlers, ``print`` calls,
-warnings and uncaught exceptions. `log_as_json`, which `log_output.py` calls, patches each of those sources.
-`format_record` formats a record and redacts its secrets.
-"""
-
-import io
-import json
 import logging
 import math
-import sys
-import threading
 from collections.abc import Mapping
-from contextlib import ExitStack, suppress
-from types import TracebackType
-from typing import Any, TextIO
+from contextlib import suppress
+from typing import Any
 
 from osprotocol._foundation.clock import US_PER_S, to_iso
-from osprotocol._foundation.exit import process_exit
-from osprotocol._foundation.loggers import keep_enabled
 from osprotocol._runtime.failures import format_safely
-from osprotocol._terminal import text as terminal_text
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.redaction import MASK, is_secret_field, redact_text
 from osprotocol.cli import output
@@ -122,120 +109,16 @@ def _needs_no_conversion(value: object) -> bool:
     return isinstance(value, int) and value.bit_length() <= _MAX_INT_BITS
 
 
-def _line_of(text: str, level: int, logger: str = "osprotocol") -> str:
-    """Return plain text as a line of the JSON log."""
-    return format_record(logging.LogRecord(logger, level, pathname="", lineno=0, msg=text, args=None, exc_info=None))
+class JsonFormatter(logging.Formatter):
+    """The formatter that calls `format_record`."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        """Return the record as one line of JSON."""
+        return format_record(record)
 
 
-class _JsonStream(io.TextIOBase):
-    """A replacement for `sys.stderr` that wraps the text written to it in JSON records, once a line is complete."""
-
-    def __init__(self, stream: TextIO) -> None:
-        self.stream = stream
-        self._lock = threading.RLock()
-        self._partial_line_by_thread: dict[int, str] = {}
-        """The incomplete last line of each thread, by thread id. `print` writes a line in several pieces."""
-
-    def write_line(self, line: str, stream: TextIO | None = None) -> None:
-        """Write a line that is already JSON to `stream`, by default the original standard error."""
-        stream = stream or self.stream
-        if not line.isascii() and output.has_legacy_encoding(stream):
-            # Write the other characters as JSON escapes. ``[1:-1]`` removes the quotes.
-            line = "".join(character if character.isascii() else json.dumps(character)[1:-1] for character in line)
-        with self._lock, suppress(OSError, ValueError):  # the stream is closed
-            stream.write(line + "\n")
-            stream.flush()
-
-    def write(self, text: str) -> int:
-        thread = threading.get_ident()
-        lines, _, rest = (self._partial_line_by_thread.pop(thread, "") + text).rpartition("\n")
-        if rest:
-            self._partial_line_by_thread[thread] = rest
-        if lines.strip():
-            self.write_line(_line_of(lines, logging.WARNING, "stderr"))
-        return len(text)
-
-    def flush(self) -> None:
-        if threading.get_ident() in self._partial_line_by_thread:
-            self.write("\n")
-
-    def writable(self) -> bool:
-        return True
-
-    def fileno(self) -> int:
-        return self.stream.fileno()
-
-    def close(self) -> None:
-        self.flush()
-
-    @property
-    def encoding(self) -> str:  # type: ignore[override]
-        return self.stream.encoding
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self.stream, name)
-
-
-def log_as_json() -> ExitStack:
-    """Switch the process's log to JSON, and return a stack whose `close` switches it back.
-
-    The program's own handlers for standard error and standard output keep their levels and filters, but write JSON too.
-    The program may add handlers at any time, so this patches `logging.StreamHandler.emit` on the class.
-    """
-    stream = _JsonStream(sys.stderr)
-    undo = ExitStack()
-    original_emit = logging.StreamHandler.emit
-
-    def emit(handler: logging.StreamHandler[Any], record: logging.LogRecord) -> None:
-        is_stdout = handler.stream is sys.stdout
-        # Standard error may be our replacement, the stream that it wraps, or the process's original stream.
-        if not is_stdout and handler.stream not in (stream, stream.stream, sys.__stderr__):
-            # Handlers that write elsewhere, such as to a file, keep their own format.
-            original_emit(handler, record)
-        elif not hasattr(record, "_osp_is_written"):  # Write a record once, even if several handlers get it.
-            vars(record)["_osp_is_written"] = True
-            try:
-                stream.write_line(format_record(record), sys.stdout if is_stdout else None)
-            except Exception:  # noqa: BLE001 - logging never raises into the code that logs
-                handler.handleError(record)
-
-    # Set an attribute until `undo` is closed.
-    def replace(owner: object, name: str, value: object) -> None:
-        undo.callback(setattr, owner, name, getattr(owner, name))
-        setattr(owner, name, value)
-
-    replace(logging.StreamHandler, "emit", emit)
-    replace(sys, "stderr", stream)
-    replace(sys, "excepthook", lambda kind, error, stack: _log_uncaught("uncaught exception", kind, error, stack))
-    replace(sys, "unraisablehook", _on_unraisable)
-    replace(threading, "excepthook", _on_thread_error)
-    # These two hooks cover our own output outside `logging`: `say`, and the last line before a forced exit.
-    replace(terminal_text, "log_line", lambda text, level: stream.write_line(_line_of(text, level)))
-    replace(process_exit, "format_line", lambda text: _line_of(text.strip(), logging.WARNING))
-    # If the logger "py.warnings" had no handler, Python would add a `NullHandler`, and warnings would be lost.
-    warnings_logger = logging.getLogger("py.warnings")
-    handler = logging.StreamHandler(stream)
-    warnings_logger.addHandler(handler)
-    undo.callback(warnings_logger.removeHandler, handler)
-    # In the text format these lines bypass `logging`, so the program's logging configuration must not disable them
-    # here.
-    keep_enabled("py.warnings", "stderr")
-    logging.captureWarnings(True)
-    undo.callback(logging.captureWarnings, False)
-    return undo
-
-
-def _log_uncaught(
-    message: str, kind: type[BaseException], error: BaseException | None, stack: TracebackType | None
-) -> None:
-    logging.getLogger("stderr").error("%s", message, exc_info=(kind, error or kind(), stack))
-
-
-def _on_unraisable(raised: sys.UnraisableHookArgs) -> None:
-    _log_uncaught(raised.err_msg or "ignored exception", raised.exc_type, raised.exc_value, raised.exc_traceback)
-
-
-def _on_thread_error(raised: threading.ExceptHookArgs) -> None:
-    if raised.exc_type is not SystemExit:
-        message = f"exception in thread {getattr(raised.thread, 'name', '')}"
-        _log_uncaught(message, raised.exc_type, raised.exc_value, raised.exc_traceback)
+def json_line(text: str, level: int) -> str:
+    """Return a message of `osp` as a line of the JSON log."""
+    return format_record(
+        logging.LogRecord("osprotocol", level, pathname="", lineno=0, msg=text, args=(), exc_info=None)
+    )

@@ -1,26 +1,28 @@
-"""Prints `logging` records to standard error while a command executes runs, without any logging configuration.
+"""Prints the `logging` records that no handler of the application gets, while a command executes runs.
 
-Commands such as `osp worker` call `show_warnings`. Commands that follow one run use `BackgroundLogHandler` instead. The
-user's program may have handlers of its own, so the handlers here skip the records that those have printed
-(`is_printed`, from `_foundation/root_handler.py`). The option ``--log-format`` is defined here too.
+`osp` has one handler. At first it is `logging.lastResort`, so that the application's ``basicConfig`` takes effect, at
+import or in a lifespan. `keep_log_handler` then puts it on an empty root logger. Otherwise a step's
+``logging.warning(...)`` would install Python's default handler there, which masks no secrets and writes no JSON.
 """
 
 import logging
-from contextlib import suppress
+import sys
+import threading
+from contextlib import ExitStack, suppress
 from enum import StrEnum
 from types import TracebackType
-from typing import Annotated, Self, TextIO
+from typing import Annotated, Self
 
 import typer
 
 from osprotocol._foundation.exit import process_exit
-from osprotocol._foundation.root_handler import RootHandler, is_printed
-from osprotocol._runtime.application_logging import propagation_chain
+from osprotocol._foundation.loggers import keep_enabled
+from osprotocol._runtime.application_logging import HANDLED, has_other_handler
 from osprotocol._terminal import text as terminal_text
 from osprotocol._values.redaction import redact_text
-from osprotocol.cli.output import clean, say
+from osprotocol.cli.output import clean
 lazy from osprotocol._engine.worker.log_capture import run_of
-lazy from osprotocol.cli.json_log import log_as_json
+lazy from osprotocol.cli.json_log import JsonFormatter, json_line
 
 
 class LogFormatChoice(StrEnum):
@@ -37,7 +39,7 @@ def _use_format(context: typer.Context, log_format: LogFormatChoice) -> LogForma
     """
     # Without a parent, the options are only being parsed.
     if log_format == LogFormatChoice.JSON and context.parent is not None:
-        undo = log_as_json()
+        undo = _log_as_json()
         # When `osp` is called from another program, such as a test, restore that program's logging afterward.
         if not process_exit.is_ours:
             context.parent.call_on_close(undo.close)
@@ -57,54 +59,106 @@ LogFormat = Annotated[
 ]
 
 
-class _JsonHandler(RootHandler, logging.StreamHandler[TextIO]):
-    """Writes the records that no other handler has printed. `json_log` makes every stream handler write JSON."""
+class _TextFormatter(logging.Formatter):
+    """Redacts secrets, and escapes control characters."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        return terminal_text.for_terminal(clean(redact_text(super().format(record), fully=True), lines=True))
+
+
+class _StderrHandler(logging.Handler):
+    """Writes the records that reach no other handler to standard error, which a progress bar may replace."""
+
+    def __init__(self, formatter: logging.Formatter, level: int = logging.WARNING) -> None:
+        super().__init__(level)
+        self.setFormatter(formatter)
 
     def filter(self, record: logging.LogRecord) -> bool:
-        return not is_printed(record) and bool(super().filter(record))
-
-
-class _StderrHandler(RootHandler):
-    """Writes records to the current standard error, which a progress bar may have replaced."""
-
-    def __init__(self, log_format: str) -> None:
-        super().__init__(logging.WARNING)
-        self.setFormatter(logging.Formatter(log_format))
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        """Return whether to print a record.
-
-        A record that another handler has printed is skipped. Otherwise, a record about a run is always printed, and any
-        other record only if it reaches no other handler, as with ``logging.lastResort``.
-        """
-        if is_printed(record) or not super().filter(record):
-            return False
-        if hasattr(record, "run_id"):
-            return True
-        loggers = propagation_chain(logging.getLogger(record.name))
-        return all(handler is self for logger in loggers for handler in logger.handlers)
+        return not (hasattr(record, HANDLED) or has_other_handler(record, self)) and bool(super().filter(record))
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Print the record with secrets redacted and control characters escaped."""
+        setattr(record, HANDLED, True)  # This handler may be on a logger and on its ancestor.
         try:
-            text = redact_text(self.format(record), fully=True)
+            _write_line(self.format(record))
         except Exception:  # noqa: BLE001 - logging never raises into the code that logs
             self.handleError(record)
-            return
+
+
+def _write_line(line: str) -> None:
+    if sys.stderr is not None:
         with suppress(OSError, ValueError):  # standard error is closed
-            say(clean(text, lines=True))
+            sys.stderr.write(f"{line}\n")
+            sys.stderr.flush()
 
 
 def show_warnings() -> logging.Handler:
-    """Install a root handler that prints warnings and errors with a timestamp, and return the handler.
+    """Print warnings and errors in the chosen format, and return the handler. Call this after importing the program."""
+    if terminal_text.log_line is None:
+        logging.lastResort = _StderrHandler(_TextFormatter("%(asctime)s %(message)s"))
+    _format_own_handlers()
+    assert logging.lastResort is not None
+    return logging.lastResort
 
-    In the text format, the handler is not installed if the user's program has already configured the root logger.
-    """
-    is_json = terminal_text.log_line is not None
-    handler = _JsonHandler() if is_json else _StderrHandler("%(asctime)s %(message)s")
-    if is_json or not logging.getLogger().handlers:
-        logging.getLogger().addHandler(handler)
-    return handler
+
+def keep_log_handler() -> None:
+    """Put the handler of `osp` on the root logger, unless the application has configured that by now."""
+    _format_own_handlers()
+    if isinstance(logging.lastResort, _StderrHandler) and not logging.root.handlers:
+        logging.root.addHandler(logging.lastResort)
+
+
+def _format_own_handlers() -> None:
+    """In a JSON log, give that format to the application's handlers for standard output and error."""
+    if terminal_text.log_line is None:
+        return
+    for logger in (logging.root, *logging.root.manager.loggerDict.copy().values()):
+        for handler in getattr(logger, "handlers", ()):  # The placeholder of a parent has none.
+            if isinstance(handler, logging.StreamHandler) and handler.stream in (sys.stdout, sys.stderr):
+                handler.setFormatter(JsonFormatter())
+
+
+def _log_as_json() -> ExitStack:
+    """Switch the log to JSON, with warnings and uncaught exceptions. Closing the returned stack switches it back."""
+    undo = ExitStack()
+
+    def replace(owner: object, name: str, value: object) -> None:
+        undo.callback(setattr, owner, name, getattr(owner, name))
+        setattr(owner, name, value)
+
+    handler = _StderrHandler(JsonFormatter(), logging.NOTSET)
+    replace(logging, "lastResort", handler)
+    undo.callback(logging.root.removeHandler, handler)
+    replace(sys, "excepthook", lambda kind, error, stack: _log_uncaught("uncaught exception", kind, error, stack))
+    replace(sys, "unraisablehook", _on_unraisable)
+    replace(threading, "excepthook", _on_thread_error)
+    # These two hooks cover our own output outside `logging`: `say`, and the last line before a forced exit.
+    replace(terminal_text, "log_line", lambda text, level: _write_line(json_line(text, level)))
+    replace(process_exit, "format_line", lambda text: json_line(text.strip(), logging.WARNING))
+    # If the logger "py.warnings" had no handler, Python would add a `NullHandler`, and warnings would be lost.
+    warnings_logger = logging.getLogger("py.warnings")
+    warnings_logger.addHandler(handler)
+    undo.callback(warnings_logger.removeHandler, handler)
+    # In the text format these lines bypass `logging`, so the program's logging configuration must not disable them.
+    keep_enabled("py.warnings", "stderr")
+    logging.captureWarnings(True)
+    undo.callback(logging.captureWarnings, False)
+    return undo
+
+
+def _log_uncaught(
+    message: str, kind: type[BaseException], error: BaseException | None, stack: TracebackType | None
+) -> None:
+    logging.getLogger("stderr").error("%s", message, exc_info=(kind, error or kind(), stack))
+
+
+def _on_unraisable(raised: sys.UnraisableHookArgs) -> None:
+    _log_uncaught(raised.err_msg or "ignored exception", raised.exc_type, raised.exc_value, raised.exc_traceback)
+
+
+def _on_thread_error(raised: threading.ExceptHookArgs) -> None:
+    if raised.exc_type is not SystemExit:
+        message = f"exception in thread {getattr(raised.thread, 'name', '')}"
+        _log_uncaught(message, raised.exc_type, raised.exc_value, raised.exc_traceback)
 
 
 class BackgroundLogHandler(_StderrHandler):
@@ -115,7 +169,7 @@ class BackgroundLogHandler(_StderrHandler):
     """
 
     def __init__(self) -> None:
-        super().__init__("%(message)s")
+        super().__init__(_TextFormatter())
         self._run_id: str | None = None
         """The id of the followed run. It is None until `follow` is called, and "" if the command never got a run."""
         self._buffer: list[tuple[str | None, logging.LogRecord]] = []
@@ -137,8 +191,7 @@ class BackgroundLogHandler(_StderrHandler):
             super().emit(record)
 
     def __enter__(self) -> Self:
-        if not logging.getLogger().handlers:
-            logging.getLogger().addHandler(self)
+        self._replaced, logging.lastResort = logging.lastResort, self
         return self
 
     def __exit__(
@@ -146,4 +199,5 @@ class BackgroundLogHandler(_StderrHandler):
     ) -> None:
         if self._run_id is None:
             self.follow(None)
-        logging.getLogger().removeHandler(self)
+        logging.root.removeHandler(self)
+        logging.lastResort = self._replaced

@@ -21,7 +21,6 @@ from osprotocol.cli.overview import Overview
 from osprotocol.cli.session import Session
 from osprotocol.connect import shown_url
 lazy from osprotocol import __version__
-lazy from osprotocol._foundation.root_handler import watch_logging
 lazy from osprotocol.cli.output import write
 
 _SELECTOR_OPTIONS = (
@@ -133,10 +132,6 @@ def settings(
     # Typer calls this function before any command, with the options that precede the command's name. The command's own
     # context inherits `obj`.
     context.obj = Session(url=_single_address(db), json=json, env_files=tuple(env_file or ()))
-    undo = watch_logging()  # This must happen before a command imports the user's program.
-    # When `osp` is called from another program, such as a test, restore that program's logging afterward.
-    if not process_exit.is_ours:
-        context.call_on_close(undo.close)
 
 
 def _session_of(root: Session, db: list[str] | None, env_files: list[str] | None, json: bool) -> Session:

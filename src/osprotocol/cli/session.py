@@ -24,6 +24,7 @@ from osprotocol.connect import connect_hooked, shown_url
 lazy from osprotocol._engine.engine import EmbeddedEngine
 lazy from osprotocol._services.services import Services
 lazy from osprotocol._sqlite.database import find_database
+lazy from osprotocol.cli.log_output import keep_log_handler
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +122,8 @@ class Session:
         async with connect_hooked(self.url, worker=worker, **settings) as client:
             # Commands that the engine suggests in its messages must reach the same database.
             engine_of(client).notices.command = self.command_prefix
+            if worker:
+                keep_log_handler()  # The lifespans have run.
             yield client
 
     @asynccontextmanager

@@ -1,13 +1,13 @@
 """Reads values that the command line passes indirectly: ``@FILE`` for a file, and ``-`` for standard input.
 
-A *word* is one command-line argument. Reads are limited in size, and `_foundation/encodings.py` detects the encoding.
+A *word* is one command-line argument. Reads are limited in size.
 """
 
 import io
 import sys
 from pathlib import Path
 
-from osprotocol._foundation.encodings import BYTE_ORDER_MARK, decode_text, is_wide, read_at_most, read_text_file
+from osprotocol._foundation.encodings import BYTE_ORDER_MARK, decode_text, read_text, read_text_file
 from osprotocol._foundation.limits import VALUE_BYTES
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
@@ -62,27 +62,17 @@ def is_json_file(name: str) -> bool:
 
 
 def read_stdin(*, one_line: bool = False, max_bytes: int = VALUE_BYTES) -> str:
-    """Return the text of standard input.
-
-    With `one_line`, do not wait for more than the first line. The result may still contain more, so use
-    `read_stdin_line` to get exactly one line.
-    """
+    """Return the text of standard input, or with `one_line` only its first line."""
     stream = sys.stdin
     if stream is None:
         raise CommandError("standard input is closed")
     if not isinstance(stream, io.TextIOWrapper):  # a program that calls `osp` has replaced it
         return (stream.readline(_MAX_LINE_BYTES) if one_line else stream.read()).lstrip(BYTE_ORDER_MARK)
-    data = (
-        stream.buffer.readline(_MAX_LINE_BYTES)
-        if one_line
-        else read_at_most(stream.buffer, "standard input", max_bytes)
-    )
-    # In UTF-16 and UTF-32, the line feed byte is only part of a character, so `readline` stopped too early.
-    if one_line and is_wide(data):
-        data += stream.buffer.read(_MAX_LINE_BYTES)
-    return decode_text(data, "standard input", otherwise=stream.encoding)
+    if one_line:
+        return decode_text(stream.buffer.readline(_MAX_LINE_BYTES), "standard input")
+    return read_text(stream.buffer, "standard input", max_bytes)
 
 
 def read_stdin_line() -> str:
     """Return the first line of standard input, without its end."""
-    return read_stdin(one_line=True).partition("\n")[0].removesuffix("\r")
+    return read_stdin(one_line=True).removesuffix("\n").removesuffix("\r")

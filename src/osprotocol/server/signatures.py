@@ -10,7 +10,6 @@ import hashlib
 import hmac
 from collections.abc import Callable, Mapping
 
-from osprotocol._foundation.encodings import as_utf8
 from osprotocol._services.webhooks.endpoints import SECRET_PREFIX
 from osprotocol._values.json import decode_or, digest
 from osprotocol.errors import InvalidOptionError, InvalidSignatureError
@@ -38,7 +37,7 @@ def _verify_stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tupl
     timestamp = next((value for name, _, value in parts if name.strip() == "t"), "")
     expected = hmac.new(secret.encode(), f"{timestamp}.".encode() + body, hashlib.sha256).hexdigest()
     _require_match(expected, [value for name, _, value in parts if name.strip() == "v1"])
-    event = decode_or(as_utf8(body).decode("utf-8", "replace"), dict, {})
+    event = decode_or(body.decode("utf-8-sig", "replace"), dict, {})
     return str(event.get("id") or digest(body)), _parse_timestamp(timestamp)
 
 

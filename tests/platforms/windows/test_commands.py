@@ -68,7 +68,7 @@ def test_a_command_runs_a_workflow_on_a_server(desktop):
     url = desktop.open("osp", "serve", "flows.py", "--port", "0").expect(r"serving (http://\S+:\d+)")[1]
     desktop.osp("user", "add", "ann", "--role", "operator", "--role", "approver")
     token = desktop.osp("token", "create", "--user", "ann")
-    (desktop.folder / "answers.txt").write_text("Ann\n", encoding="utf-16")  # as PowerShell 5 writes it
+    (desktop.folder / "answers.txt").write_text("Ann\n", encoding="utf-8-sig")  # as PowerShell 5 writes UTF-8
     assert desktop.osp("run", "ask", "--answers", "answers.txt", OSP_URL=url, OSP_TOKEN=token) == "Ann"
 
 

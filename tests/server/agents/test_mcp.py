@@ -324,9 +324,8 @@ def _workflow(name: str) -> Any:
     return find_workflow(name)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-async def test_a_body_may_have_a_byte_order_mark(encoding: str) -> None:
-    body = '{"jsonrpc": "2.0", "id": 1, "method": "tools/list", "params": {}}'.encode(encoding)
+async def test_a_body_may_have_a_byte_order_mark() -> None:
+    body = '{"jsonrpc": "2.0", "id": 1, "method": "tools/list", "params": {}}'.encode("utf-8-sig")
     headers = {"Accept": "application/json, text/event-stream", "Content-Type": "application/json"}
     async with agents() as made, made.http("clerk") as http:
         assert (await http.post("/mcp", content=body, headers=headers)).json()["result"]["tools"]

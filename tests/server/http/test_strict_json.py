@@ -60,9 +60,14 @@ async def test_refused(name: str) -> None:
         assert not (await made.client.runs()).items
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-async def test_a_body_with_a_byte_order_mark_is_read(encoding: str) -> None:
-    data = '{"workflow":"api-echo","input":{"value":"Zoë"}}'.encode(encoding)
+async def test_a_body_in_utf_16_is_told_to_be_utf_8() -> None:
+    async with world() as made, made.http("operator") as http:
+        data, headers = '{"workflow":"api-echo"}'.encode("utf-16"), {"Content-Type": "application/json"}
+        assert "send it as UTF-8" in (await http.post(f"{API}/runs", content=data, headers=headers)).text
+
+
+async def test_a_body_with_a_byte_order_mark_is_read() -> None:
+    data = '{"workflow":"api-echo","input":{"value":"Zoë"}}'.encode("utf-8-sig")
     async with world() as made, made.http("operator") as http:
         answer = await http.post(f"{API}/runs", content=data, headers={"Content-Type": "application/json"})
         assert await (await made.client.get(answer.json()["id"])).result == "Zoë"

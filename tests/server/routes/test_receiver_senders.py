@@ -39,10 +39,10 @@ MULTIPART = (
         (b"charset=big&a=%C3%BC", FORM, {"charset": "big", "a": "ü"}),
         (b'{"a": "b=c"}', FORM, {"a": "b=c"}),
         ('\ufeff"ü"'.encode(), "application/json", "ü"),
-        ('"ü"'.encode("utf-16"), "", "ü"),
+        ('"ü"'.encode("utf-16"), "application/json; charset=utf-16", "ü"),
         (b"\xef\xbb\xbfa=1", FORM, {"a": "1"}),
         (b"payload=%EF%BB%BF%7B%7D", FORM, {}),
-        ('"ü"'.encode(), "application/json; charset=latin-1", "ü"),
+        ('"Ã¼"'.encode("latin-1"), "application/json; charset=latin-1", "Ã¼"),  # which is valid UTF-8 too
         ('"ü"'.encode("latin-1"), "application/json; charset=latin-1", "ü"),
         (
             MULTIPART,
@@ -62,6 +62,7 @@ def test_a_body_is_read(body: bytes, kind: str, value: Any) -> None:
         (b'\xef\xbb\xbf{"a": "b=c"', FORM, "is not JSON"),
         (b"payload=%7B", FORM, "is not JSON"),
         (b"a=1", "application/json", "is not JSON"),
+        ('"ü"'.encode("utf-16"), "application/json", "name the right one in Content-Type"),
         (b"a=%F6", FORM, "charset 'utf-8'"),
         (b"a=1", f"{FORM}; charset=hex", "charset 'hex'"),
         (MULTIPART[:-7], "multipart/form-data; boundary=b", "not a complete"),

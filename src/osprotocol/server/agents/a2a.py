@@ -13,6 +13,7 @@ for a run's status, such as ``TASK_STATE_WORKING``. A message's *parts* are its 
 """
 
 import hashlib
+from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Annotated, Any
@@ -24,7 +25,6 @@ from starlette.responses import Response
 from osprotocol import errors as e
 from osprotocol._client.attend import open_requests
 from osprotocol._foundation import limits
-from osprotocol._foundation.encodings import as_utf8
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.redaction import redact_text
@@ -190,7 +190,7 @@ async def _read_call(request: Request) -> dict[str, Any]:
         A2AError: the body is not JSON, or not a JSON-RPC 2.0 request.
     """
     try:
-        body = parse(as_utf8(await request.body()), "body", limit=BODY_BYTES)
+        body = parse((await request.body()).removeprefix(BOM_UTF8), "body", limit=BODY_BYTES)
     except e.UsageError as error:
         raise A2AError(_PARSE_ERROR, str(error)) from None
     if not isinstance(body, dict) or body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):

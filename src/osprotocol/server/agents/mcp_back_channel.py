@@ -13,6 +13,7 @@ This module puts that state into ids instead, so any server can handle any reque
 """
 
 import asyncio
+from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from typing import Any
@@ -23,7 +24,6 @@ from starlette.datastructures import MutableHeaders
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from osprotocol._foundation.encodings import as_utf8
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._values.parsing import parse
@@ -72,7 +72,7 @@ class BackChannelMiddleware:
         - Anything else is passed on.
         """
         request = Request(scope, receive)
-        body = as_utf8(await request.body())
+        body = (await request.body()).removeprefix(BOM_UTF8)
         # Reading the body has consumed it, so it is replayed to the MCP server.
         unread: list[Message] = [{"type": "http.request", "body": body}]
 

@@ -1,12 +1,11 @@
 """Converts the body of an incoming webhook to a JSON value, whether it is JSON, a URL-encoded form or multipart.
 
-Senders often declare the wrong content type or charset, so the content takes precedence over the header. A form becomes
-an object of its fields. `routes/receivers.py` calls `read_body`.
+A body has the charset that it declares, or else UTF-8. Senders often declare the wrong content type, so valid JSON is
+read as JSON under any. A form becomes an object of its fields.
 """
 
 import base64
 import binascii
-import json
 import re
 from codecs import BOM_UTF8
 from collections.abc import Iterable
@@ -44,7 +43,7 @@ def read_body(body: bytes, content_type: str) -> Any:
         return _form_value(_multipart_fields(body, content_type))
     body = body.removeprefix(BOM_UTF8)
     try:
-        return parse(_json_text(body, charset), "body")
+        return parse(_decode_text(body, charset), "body")
     except InvalidValueError:
         # curl labels every body as a form by default, so broken JSON must not become the name of a field.
         is_form = media_type == _FORM and b"=" in body and not body.lstrip().startswith((b"{", b"[", b'"'))
@@ -58,14 +57,6 @@ def _has_boundary(body: bytes, boundary: str | None) -> bool:
     if not boundary:
         return False
     return b"--" + boundary.encode() in body
-
-
-def _json_text(body: bytes, charset: str | None) -> str:
-    """Decode a body as UTF-8, 16 or 32, as JSON requires. Use the declared charset only if that fails."""
-    try:
-        return body.decode(json.detect_encoding(body))
-    except UnicodeError:
-        return _decode_text(body, charset)
 
 
 def _decode_text(data: bytes, charset: str | None) -> str:
