@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from osprotocol._legacy.tool_calls import has_old_try
+from osprotocol._legacy.tool_calls import OldToolCalls
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.replay.history import History
 
@@ -17,4 +17,5 @@ from osprotocol._runtime.replay.history import History
 def test_an_old_try_has_an_old_format_and_the_same_key(records, format, key, is_old) -> None:
     history = History()
     setattr(history, records, {"1": SimpleNamespace(position="1", format=format, key=key)})
-    assert has_old_try(history, "1", "run:1", "run") is is_old
+    attempt = SimpleNamespace(history=history, claim=SimpleNamespace(state=SimpleNamespace(step_key_prefix="run")))
+    assert OldToolCalls(attempt).has_try("1", "run:1") is is_old

@@ -234,7 +234,7 @@ class ClientMirror(Mirror):
     def pause_queue(self, name: str, *, reason: str | None = None, by: str | None = None) -> None:
         """Stop executing the runs of a queue until `resume_queue`. Running steps finish, and new runs wait.
 
-        Logs a warning for each worker that may still begin steps, such as one of an earlier release.
+        Logs a warning for each worker that may still begin steps.
 
         The call waits up to three seconds for all workers to confirm the pause. A run that was started with ``queue=``
         belongs to that queue, not to its workflow's. If other workflows share a concurrency limit with the paused runs,

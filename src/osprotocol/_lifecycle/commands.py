@@ -85,7 +85,7 @@ class Start(NamedTuple):
         input: the arguments, which are stored in the run's first event.
         start_at: the time of a delayed start.
         claim: the claim of a worker that takes the run in the same commit.
-        former_input: old releases only: the input with unsorted sets, as they may have stored it for the same
+        former_input: the input with unsorted sets, as a run may have stored it for the same
             idempotency key.
         former_line: likewise for `line`, the name of the limit's queue, as existing runs under this start's own limit
             may have it.

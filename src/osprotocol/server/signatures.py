@@ -93,8 +93,7 @@ def decode_secret(secret: str) -> bytes:
     """
     text = secret.removeprefix(SECRET_PREFIX)
     try:
-        padding = "=" * (-len(text) % 4)  # up to the next multiple of four characters
-        return base64.b64decode(text + padding, validate=True)
+        return base64.b64decode(text.rstrip("="), validate=True, padded=False)
     except ValueError:
         raise InvalidOptionError("secret", "must be a Standard Webhooks secret in base64: whsec_...") from None
 

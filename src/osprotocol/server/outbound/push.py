@@ -168,8 +168,8 @@ def _public_bytes(key: ec.EllipticCurvePrivateKey) -> bytes:
 
 
 def _base64url_encode(data: bytes) -> str:
-    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+    return base64.urlsafe_b64encode(data, padded=False).decode()
 
 
 def _base64url_decode(text: str) -> bytes:
-    return base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+    return base64.urlsafe_b64decode(text)

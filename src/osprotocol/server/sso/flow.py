@@ -95,7 +95,7 @@ class FlowCookies:
         secret, _, rest = connection.cookies.get(self._name, "")[:_MAX_COOKIE_CHARACTERS].partition(".")
         encoded_path, _, dropped_scopes = rest.partition(".")
         try:
-            path = urlsafe_b64decode(encoded_path + "=" * (-len(encoded_path) % 4)).decode()
+            path = urlsafe_b64decode(encoded_path).decode()
             # The browser could send a negative count, which `provider.py` would use as the end of a slice.
             return SignInFlow(secret, path, abs(int(dropped_scopes or 0))) if secret else None
         except ValueError:
@@ -107,4 +107,4 @@ class FlowCookies:
 
 
 def _base64url(data: bytes) -> str:
-    return urlsafe_b64encode(data).rstrip(b"=").decode()
+    return urlsafe_b64encode(data, padded=False).decode()
