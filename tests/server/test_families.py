@@ -22,6 +22,7 @@ async def test_through_a_server(fact, capsys, monkeypatch):
 
 
 @pytest.mark.usefixtures("only_when_told")
-async def test_more_children_take_no_more_queries(capsys, monkeypatch):
-    async with scene(testing.connect(autojump=False), None, capsys, monkeypatch) as it:
+async def test_more_children_take_no_more_queries(tmp_path, capsys, monkeypatch):
+    path = tmp_path / "runs.db"
+    async with scene(testing.connect(path=path, autojump=False), str(path), capsys, monkeypatch) as it:
         await more_children_take_no_more_queries(it)
