@@ -118,7 +118,10 @@ DOORS = {
     "langchain_core": ("agents/",),
     "langgraph": ("agents/",),
     "openai": ("agents/",),
-    "pydantic_ai": ("agents/",),
+    "pydantic_ai": (
+        "_legacy/pydantic_ai.py",
+        "agents/",
+    ),
 }
 
 # Fields whose owner is not in the file of their class: those of `Branch` and `Wait`, and of `Scope`.
