@@ -55,7 +55,7 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
         nonlocal old_version, copy
         workers = connection.execute("SELECT key, name FROM workers").fetchall()
         # A live worker must be of an older release, because a current one would have upgraded the file.
-        if names := [name for key, name in workers if isinstance(key, int) and locks.is_alive(key)]:
+        if names := [str(name) for key, name in workers if isinstance(key, int) and locks.is_alive(key)]:
             raise EngineError(str(path), f"{IN_USE_MESSAGE} (HOST:PID): {', '.join(names)}")
         old_version = version
         if os.environ.get(_WITHOUT_COPY_VARIABLE) != "1":
