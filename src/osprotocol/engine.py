@@ -23,12 +23,13 @@ from typing import Any, Literal, NamedTuple, Protocol, cast
 
 from osprotocol._definition.catalog import Catalog
 from osprotocol._foundation import limits
+from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.platform import system
 from osprotocol._foundation.systems import posix
 from osprotocol._lifecycle.commands import Command, ControlCommand
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import caller_context_override
-from osprotocol.errors import InvalidOptionError, NotSupportedError
+from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol._pruning import Removed
@@ -342,8 +343,6 @@ class Engine(Protocol):
     Several arguments recur. `by` is the actor, and None stands for `person`. A `listener` receives the run's updates
     after the returned one; it must be a bound method, because it is held weakly. A `cursor` is the `next_cursor` of the
     previous page, or None for the first page.
-
-    A method with code after its docstring is optional, and that code is its fallback. An engine implements all others.
     """
 
     name: str
@@ -352,6 +351,7 @@ class Engine(Protocol):
     """Whether the engine supports each optional feature, such as ``backup`` or ``callbacks``."""
     person: str
     """The default actor: the operating-system user, or the signed-in person over HTTP."""
+    clock: Clock
     notices: Alerts
     """Logs immediate alerts for the people who run workers or await a run."""
 
@@ -415,11 +415,9 @@ class Engine(Protocol):
 
     async def call(self, run_id: str, call: Message, timeout_s: float | None) -> bytes:
         """Send a call to a run, and return the reply as JSON. Cancelling this coroutine does not withdraw the call."""
-        raise NotSupportedError("call", self.name)
 
     async def state(self, run_id: str) -> bytes:
         """Return the state that a run has published, as JSON."""
-        raise NotSupportedError("state", self.name)
 
     async def schedules(self) -> list[ScheduleInfo]:
         """Return all schedules, sorted by name."""
@@ -472,7 +470,6 @@ class Engine(Protocol):
 
         An empty batch means that there are no more items for now.
         """
-        raise NotSupportedError("execution.stream", self.name)
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         """Return up to `limit` stored events; see `events` for `after`. A negative `limit` returns the newest."""
@@ -495,25 +492,17 @@ class Engine(Protocol):
     async def delete(self, run_id: str) -> None:
         """Delete a run that has ended, its child runs, and all their data."""
 
-    async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
-        """Remove the final runs that ended before an instant, or longer ago, and return their number.
-
-        With `only`, remove just the runs with its workflow and labels.
-        """
-
     async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
-        """Prune like `prune`, and also report what remains. With `started`, also remove the runs that these started."""
-        if started:
-            raise NotSupportedError("pruning started runs", self.name, "delete them by their ids")
-        # An empty filter selects every run, so it is not passed on.
-        return Removed(runs=await (self.prune(older_than) if only == Filter() else self.prune(older_than, only)))
+        """Remove the final runs that ended before an instant, or longer ago, and report what remains.
+
+        `only` narrows that to a workflow and labels. With `started`, also remove the runs that these started.
+        """
 
     async def backup(self, target: Path) -> None:
         """Copy the whole database to a file while work continues."""
 
     async def queues(self) -> list[QueueHealth]:
         """Return the health of each workflow and queue."""
-        raise NotSupportedError("queues", self.name, "use one of the built-in engines")
 
     async def statistics(self) -> Statistics:
         """Return counts over all runs and requests."""
@@ -532,7 +521,6 @@ class Engine(Protocol):
 
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
         """Pause or resume a whole queue or workflow."""
-        raise NotSupportedError(f"pausing a {kind}", self.name, "stop its workers instead")
 
     async def evict(self, worker_id: str) -> int:
         """Take all runs away from a worker that hangs, and return their number."""

@@ -184,11 +184,11 @@ async def helpful(execution: Execution[Any], ledger: Ledger) -> bool:
     """Answers what the run asks, and what its children ask."""
     if await _answer_open(execution):
         return True
-    from osprotocol._client.current import current_client
+    from osprotocol._client.current import connected
 
-    page = await current_client().runs(parent=execution.id, status="awaiting")
+    page = await connected().client.runs(parent=execution.id, status="awaiting")
     for snapshot in page.items:
-        if await _answer_open(await current_client().get(snapshot.id)):
+        if await _answer_open(await connected().client.get(snapshot.id)):
             return True
     return False
 

@@ -141,18 +141,6 @@ def all_connected() -> list[ConnectedClient]:
     return [entry for entry in _connected_by_client.copy().values() if entry.process == os.getpid()]
 
 
-def current_client() -> object:
-    """Return the current client; see `connected`.
-
-    Raises:
-        NoClientError: no client is connected.
-    """
-    entry = connected()
-    if entry is None:
-        raise NoClientError()
-    return entry.client
-
-
 def current_engine() -> Engine:
     """Return the engine of the current client, or raise `NoClientError`."""
     entry = connected()

@@ -23,7 +23,6 @@ from claude_agent_sdk import ClaudeAgentOptions, Message, ResultMessage, create_
 from osprotocol.agents._claude.closures import ClosureVariables
 from osprotocol.agents._claude.session import CONTINUE_PROMPT, Part, PartCodec, Turn
 from osprotocol.agents._claude.totals import combine_results
-from osprotocol.agents._claude.transcript import Entries as Entries
 from osprotocol.agents._decisions import ALLOW_ALL, apply_verdict
 from osprotocol.agents._hosted import as_step
 from osprotocol.agents._internals import require_internal

@@ -6,7 +6,7 @@ from contextvars import ContextVar
 import pytest
 
 from osprotocol import Context, Retry, RunOptions, current_step, step, testing, workflow
-from osprotocol._client.current import current_client
+from osprotocol._client.current import connected
 
 tenant: ContextVar[str] = ContextVar("tenant", default="nobody")
 
@@ -110,7 +110,7 @@ async def test_each_callback_has_its_own_copy_of_the_variables_of_the_opening() 
 async def test_a_step_uses_the_client_that_executes_it() -> None:
     @step
     async def is_ours() -> bool:
-        return current_client() is client
+        return connected().client is client
 
     @workflow(name="variables.client")
     async def flow(ctx: Context) -> bool:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from osprotocol import Client, Context, RunStatus, connect, step, workflow
-from osprotocol._client.current import current_client
+from osprotocol._client.current import connected
 from osprotocol._foundation import limits
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.events import LogLine
@@ -44,7 +44,7 @@ def _in_child(use: Callable[[], Any]) -> str:
 
 @step
 def list_in_child() -> str:
-    client = current_client()
+    client = connected().client
     return _in_child(lambda: asyncio.run(_nothing_but(client.runs())))
 
 
@@ -55,7 +55,7 @@ def start_in_child() -> str:
 
 @step
 def close_in_child() -> str:
-    client = current_client()
+    client = connected().client
     return _in_child(lambda: asyncio.run(_nothing_but(client.workers())))
 
 

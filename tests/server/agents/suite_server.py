@@ -12,7 +12,7 @@ import uvicorn
 from pydantic import BaseModel
 
 from osprotocol import Context, TerminalError, connect, step, workflow
-from osprotocol._client.current import current_client
+from osprotocol._client.current import connected
 from osprotocol._services.services import Services
 from osprotocol.server.agents import a2a
 from osprotocol.server.agents.a2a_tasks import MESSAGE_LABEL
@@ -73,7 +73,7 @@ async def test_tool_with_task(ctx: Context) -> str:
 @step
 async def message_id(run_id: str) -> str:
     """By which the A2A kit says what a task is to do."""
-    return (await current_client().get(run_id)).snapshot.labels[MESSAGE_LABEL]
+    return (await connected().client.get(run_id)).snapshot.labels[MESSAGE_LABEL]
 
 
 @workflow
