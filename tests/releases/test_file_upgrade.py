@@ -137,7 +137,7 @@ async def test_the_old_release_finishes_its_runs_in_the_copy(release, tmp_path):
 
 @pytest.mark.parametrize("address", ["restate:http://127.0.0.1:8080/shop", "RESTATE:https://localhost", "restate:shop"])
 def test_a_restate_url_names_the_way_over(address):
-    with pytest.raises(InvalidOptionError, match=r"upgrading\.md#leave-restate"):
+    with pytest.raises(InvalidOptionError, match=r"old-data\.md#leave-restate"):
         connect(address)
 
 

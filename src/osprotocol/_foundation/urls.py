@@ -117,7 +117,7 @@ def path_of(address: str) -> str:
         InvalidOptionError: the address does not seem to be meant as a file, so no file must be created for it.
     """
     if address.lower().startswith("restate:") and ("://" in address or not os.path.isfile(address)):
-        raise InvalidOptionError("url", "restate: is not supported; see docs/upgrading.md#leave-restate")
+        raise InvalidOptionError("url", "restate: is not supported; see docs/old-data.md#leave-restate")
     if driver := _SQLITE_WITH_DRIVER.match(address):
         return _reject_unexpanded_variables(_sqlalchemy_path(address[driver.end() :]))
     if "://" in address and not address.startswith("sqlite:"):

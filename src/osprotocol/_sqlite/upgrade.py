@@ -165,6 +165,6 @@ def warn_of_restate_copy(connection: apsw.Connection, path: Path) -> None:
         _log.warning(
             "%s: this is one member's copy of the Restate ledger %s, at version %s. Use only one copy, the one with "
             "the highest version, and stop all members first: every copy in use executes the same steps again. "
-            "See docs/upgrading.md#leave-restate.",
+            "See docs/old-data.md#leave-restate.",
             path, source, version,
         )  # fmt: skip

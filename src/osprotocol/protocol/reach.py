@@ -5,7 +5,7 @@ must be confirmed. The docstrings of the classes are published in the OpenAPI do
 
 A new field of `Address` needs more than a line here. `_services/notifications/recipients.py` and `addresses.py` convert
 addresses to and from a form with other names (`outcomes` is ``wants_results``). And `Wire` rejects unknown keys, so a
-client of an earlier release cannot read a response that has the field.
+client of the previous release cannot read a response that has the field.
 """
 
 from pydantic import Field
