@@ -1,4 +1,4 @@
-"""Workflows that today's server executes and that a client of any release can import."""
+"""Workflows that a server of one release executes, and that a client of another imports."""
 
 from pydantic import BaseModel
 

@@ -1,4 +1,4 @@
-"""Makes the calls of a remote client of any release against OSP_URL, and prints what it saw as JSON."""
+"""Makes the calls of a remote client against OSP_URL, and prints what it saw as JSON."""
 
 import asyncio
 import json
@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import flows
 
-from osprotocol import OSProtocolError, RunOptions, connect
+from osprotocol import OSProtocolError, connect
 
 
 async def error_of(call):
@@ -26,8 +26,7 @@ async def until(run, condition):
 
 
 def start_with_key(flow, value):
-    options = RunOptions(idempotency_key="once")
-    return flow.with_options(options).start(value) if hasattr(flow, "with_options") else flow.start(value, options)
+    return flow.with_options(key="once").start(value)
 
 
 async def values(client):
@@ -50,7 +49,7 @@ async def failures(client):
     run = await flows.fails.start()
     raised = [await error_of(run.result), await error_of((await run.retry()).result)]
     error = (await client.get(run.id)).snapshot.error
-    has_its_traceback = "card declined" in getattr(error, "traceback", "card declined")
+    has_its_traceback = "card declined" in error.traceback
     return [*raised, error.type, (await run.steps())[0].error.message, has_its_traceback]
 
 
@@ -85,7 +84,7 @@ async def errors(client):
 
 
 async def lists(client):
-    runs = await (client.runs if hasattr(client, "runs") else client.list)(workflow="fails")
+    runs = await client.runs(workflow="fails")
     counted = [one.runs["failed"] for one in (await client.statistics()).workflows if one.workflow == "fails"]
     return [len(runs.items), *counted, len(await client.workers()), await client.prune(older_than=timedelta(days=1))]
 
