@@ -101,11 +101,11 @@ def test_the_released_scenarios_judge_the_source_that_is_imported_today(tmp_path
 
 @pytest.mark.skipif(missing_history() is not None, reason=f"the git history lacks {RELEASES[-1]}")
 def test_the_released_manual_judges_the_source_that_is_imported_today(tmp_path):
-    """In this copy of the source, a function that the README uses is gone."""
+    """In this copy of the source, a function that an example calls is gone."""
     package = shutil.copytree(ROOT / "src/osprotocol", tmp_path / "src/osprotocol")
     with (package / "__init__.py").open("a", encoding="utf-8") as file:
         file.write("\n\nrun = None\n")
-    code, output = python(*STAGE, "-x", "-k", "last_manual and README", **environment_of(tmp_path))
+    code, output = python(*STAGE, "-x", "-k", "last_manual and retries-and-timeouts", **environment_of(tmp_path))
     assert (code, "1 failed" in output, "'NoneType' object is not callable" in output) == (1, True, True), output
 
 
