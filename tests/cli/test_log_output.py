@@ -17,7 +17,7 @@ async def noise(ctx: Context) -> None: ...
 """The same workflow for the test's own process, whose logging must stay as it is."""
 
 PROGRAM = """
-import logging, logging.config, sys
+import logging, logging.config, logging.handlers, queue, sys
 from osprotocol import Context, lifespan, step, workflow
 
 CONSOLE = {"version": 1, "handlers": {"console": {"class": "logging.StreamHandler"}}}
@@ -63,6 +63,11 @@ SETUPS = {
         "at_import": "logging.config.dictConfig(CONSOLE | {'loggers': {'shop': {'handlers': ['console']}}})"
     },
     "Django": {"at_import": "django_with(CONSOLE | {'loggers': {'shop': {'handlers': ['console']}}})"},
+    "Django's mail": {
+        "at_import": "django_with({'version': 1, 'handlers': {'mail': {'class': 'django.utils.log.AdminEmailHandler'}},"
+        " 'loggers': dict.fromkeys(['shop', 'osprotocol'], {'handlers': ['mail']})})"
+    },
+    "a file": {"at_import": "logging.getLogger('shop').addHandler(logging.FileHandler('shop.log'))"},
     "a NullHandler": {"at_import": "logging.getLogger('shop').addHandler(logging.NullHandler())"},
     "a handler in a process": {"in_process": "logging.getLogger('shop').addHandler(logging.StreamHandler())"},
 }
@@ -106,6 +111,36 @@ def test_passwords_stay_masked_when_a_step_logs_on_the_root(folder: Path, osp: O
     on_root = program(in_thread="logging.warning('<root> postgresql://app:canary@db/shop')")
     printed = output_of_worker(folder, osp, on_root, "--log-format", log_format)
     assert (printed.count("<thread>"), printed.count("<root>"), printed.count("canary")) == (1, 1, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", ["at_import", "in_lifespan"])
+def test_the_handler_that_python_installs_unasked_masks_passwords(folder: Path, osp: Osp, place: str) -> None:
+    printed = output_of_worker(folder, osp, program(**{place: "logging.info('ready')"}))
+    assert (printed.count("<thread>"), printed.count("canary")) == (1, 0)
+
+
+@pytest.mark.slow
+def test_a_handler_behind_a_queue_writes_json(folder: Path, osp: Osp) -> None:
+    queued = """
+records = queue.Queue()
+listener = logging.handlers.QueueListener(records, logging.StreamHandler())
+listener.start()
+logging.root.addHandler(logging.handlers.QueueHandler(records))
+"""
+    printed = output_of_worker(
+        folder, osp, program(at_import=queued, in_thread="records.join()"), "--log-format", "json"
+    )
+    assert (printed.count('"message": "<thread>'), printed.count("canary")) == (1, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("setup", ["nothing", "basicConfig", "dictConfig for a logger"])
+def test_osp_run_shows_each_line_of_its_run_once(folder: Path, setup: str) -> None:
+    (folder / "noise.py").write_text(program(**SETUPS[setup]), encoding="utf-8")
+    with InBackground(folder, "run", "noise.py:noise") as command:
+        _, _, printed = command.end()
+    assert (printed.count("<thread>"), printed.count("<process>")) == (1, 1), printed
 
 
 @pytest.mark.slow

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 import osprotocol
-from osprotocol import Context, RunStatus, workflow
+from osprotocol import Context, RunStatus, connect, workflow
+from osprotocol.errors import InvalidOptionError
 
 
 @workflow(name="connecting.doubled")
@@ -76,3 +77,8 @@ async def test_a_windows_line_end_in_the_address_creates_no_second_database(tmp_
     async with osprotocol.connect(url):
         pass
     assert [name for name in ("runs.db", "runs.db\r") if (tmp_path / name).exists()] == [existing or "runs.db"]
+
+
+def test_none_is_no_answer_to_whether_a_client_has_a_worker():
+    with pytest.raises(InvalidOptionError, match="worker: must be True or False"):
+        connect(worker=None)

@@ -71,3 +71,7 @@ async def test_the_repr_of_a_run_has_its_workflow_id_and_status():
         assert repr(run) == "<run of protocol.plain: not started, pending>"
         await (await run.start()).result
         assert repr(run) == f"<run of protocol.plain: {run.id}, completed>"
+
+
+def test_a_timeout_takes_its_milliseconds_by_position():
+    assert Timeout(1_000) == Timeout(ms=1_000)

@@ -35,10 +35,18 @@ def propagation_chain(logger: logging.Logger) -> list[logging.Logger]:
 
 
 def has_other_handler(record: logging.LogRecord, own: logging.Handler) -> bool:
-    """Return whether a record reaches a handler besides `own`. A library's `NullHandler` does not hide a run's line."""
-    handlers = (handler for logger in propagation_chain(logging.getLogger(record.name)) for handler in logger.handlers)
-    ignored = logging.NullHandler if hasattr(record, "run_id") else ()
-    return any(handler is not own and not isinstance(handler, ignored) for handler in handlers)
+    """Return whether a record reaches a handler besides `own`. For a run's record, it must be one that may print."""
+    loggers = propagation_chain(logging.getLogger(record.name))
+    others = [handler for logger in loggers for handler in logger.handlers if handler is not own]
+    if not hasattr(record, "run_id"):
+        return bool(others)
+    return any(record.levelno >= handler.level and not _is_silent(handler) for handler in others)
+
+
+def _is_silent(handler: logging.Handler) -> bool:
+    if isinstance(handler, logging.FileHandler):
+        return not handler.baseFilename.startswith(("/dev/", "/proc/"))
+    return type(handler).__name__ in ("NullHandler", "SMTPHandler", "AdminEmailHandler")  # The last is Django's.
 
 
 def is_only_for_runs(logger: logging.Logger, level: int) -> bool:

@@ -8,10 +8,11 @@ import or in a lifespan. `keep_log_handler` then puts it on an empty root logger
 import logging
 import sys
 import threading
+from collections import Counter
 from contextlib import ExitStack, suppress
 from enum import StrEnum
 from types import TracebackType
-from typing import Annotated, Self
+from typing import Annotated, Any, Self
 
 import typer
 
@@ -21,6 +22,7 @@ from osprotocol._runtime.application_logging import HANDLED, has_other_handler
 from osprotocol._terminal import text as terminal_text
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli.output import clean
+from osprotocol.protocol.events import LogLine
 lazy from osprotocol._engine.worker.log_capture import run_of
 lazy from osprotocol.cli.json_log import JsonFormatter, json_line
 
@@ -108,13 +110,19 @@ def keep_log_handler() -> None:
 
 
 def _format_own_handlers() -> None:
-    """In a JSON log, give that format to the application's handlers for standard output and error."""
-    if terminal_text.log_line is None:
-        return
-    for logger in (logging.root, *logging.root.manager.loggerDict.copy().values()):
-        for handler in getattr(logger, "handlers", ()):  # The placeholder of a parent has none.
-            if isinstance(handler, logging.StreamHandler) and handler.stream in (sys.stdout, sys.stderr):
-                handler.setFormatter(JsonFormatter())
+    """Give the JSON format to the application's handlers for the console. In text, mask Python's default format.
+
+    A call such as ``logging.info(...)`` at import or in a lifespan installs a handler in that format unasked.
+    """
+    # Only this list also has the handlers behind a `QueueListener`.
+    for reference in logging._handlerList[:]:  # type: ignore[attr-defined]
+        handler = reference()
+        if not isinstance(handler, logging.StreamHandler) or handler.stream not in (sys.stdout, sys.stderr):
+            continue
+        if terminal_text.log_line is not None:
+            handler.setFormatter(JsonFormatter())
+        elif type(handler.formatter) is logging.Formatter and handler.formatter._fmt == logging.BASIC_FORMAT:
+            handler.setFormatter(_TextFormatter(logging.BASIC_FORMAT))
 
 
 def _log_as_json() -> ExitStack:
@@ -169,10 +177,31 @@ class BackgroundLogHandler(_StderrHandler):
     """
 
     def __init__(self) -> None:
-        super().__init__(_TextFormatter())
+        super().__init__(_TextFormatter(), logging.NOTSET)
         self._run_id: str | None = None
         """The id of the followed run. It is None until `follow` is called, and "" if the command never got a run."""
         self._buffer: list[tuple[str | None, logging.LogRecord]] = []
+        self._printed: Counter[tuple[str | None, object, str]] = Counter()
+        """What the application's handlers have printed of runs' logs, by run, logger and first line."""
+
+    def watch_application(self) -> None:
+        """Join the application's handlers on the root logger, to learn which lines of a run they print."""
+        logging.root.addHandler(self)
+
+    def handle(self, record: logging.LogRecord) -> Any:
+        """Note a line that the application prints, and then print it if nothing else does."""
+        if hasattr(record, "run_id") and (hasattr(record, HANDLED) or has_other_handler(record, self)):
+            with suppress(Exception):  # The message may not fit its arguments.
+                self._printed[run_of(record), record.name, record.getMessage().partition("\n")[0]] += 1
+        return super().handle(record) if record.levelno >= logging.WARNING else False
+
+    def is_unprinted(self, line: LogLine) -> bool:
+        """Return whether the command must show a line of the followed run. Each printed record hides one line."""
+        key = self._run_id, line.fields.get("logger"), line.message.partition("\n")[0]
+        if self._printed[key] == 0:
+            return True
+        self._printed[key] -= 1
+        return False
 
     def follow(self, run_id: str | None) -> None:
         """Set the followed run, and print the buffered records that are not about it."""

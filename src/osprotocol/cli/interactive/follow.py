@@ -15,6 +15,7 @@ asks the user to answer a request. The *question* asks, after Ctrl-C, whether to
 
 import asyncio
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -44,6 +45,7 @@ from osprotocol.errors import (
     UnreachableError,
 )
 from osprotocol.execution import Execution
+from osprotocol.protocol.events import LogLine
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -85,6 +87,7 @@ class Follower:
         wait: whether to keep following while the run waits for an answer from elsewhere.
         is_repeatable: whether the same command line finds this run again, instead of starting another.
         log_number: the number of the last line of the run's log that has been shown.
+        must_show: whether a line of that log has not been printed in another way.
     """
 
     session: Session
@@ -97,6 +100,7 @@ class Follower:
     wait: bool = True
     is_repeatable: bool = False
     log_number: int = 0
+    must_show: Callable[[LogLine], bool] = lambda line: True
     _terminal: Terminal = field(default_factory=Terminal, init=False)
     _screen_lock: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
     """Held while printing and for as long as a prompt is open, so that log lines and the bar never overwrite a
@@ -220,7 +224,7 @@ class Follower:
         self._wakeup.clear()
         async with self._screen_lock:
             while lines := await self.execution.read_logs(after=self.log_number):
-                for line in lines:
+                for line in filter(self.must_show, lines):
                     self.display.log(line)
                 self.log_number = lines[-1].number
             self.display.show(self.execution.snapshot, self._running_steps.steps)

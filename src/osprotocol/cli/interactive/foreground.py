@@ -87,6 +87,7 @@ class Foreground:
             ExitStack() as final_messages,
         ):
             async with connecting as client:
+                background_log.watch_application()
                 make_follower = partial(self._make_follower, client, interrupts, display, background_log)
                 if replaces is not None:
                     follower = make_follower(await client.get(replaces, self.workflow), ReplacedFollower)
@@ -137,6 +138,7 @@ class Foreground:
             wait=self.wait,
             is_repeatable=self.is_repeatable and not self._is_silent,
             log_number=self.shown_log_number_by_run.get(execution.id, 0),
+            must_show=background_log.is_unprinted,
         )
 
     async def _await_cancellation(self, follower: Follower) -> int | None:
