@@ -192,7 +192,7 @@ test-celery-suite: setup # Download Celery's own tests, and run them on Celery a
 	$(BIN)/python -m tests.celery.upstream $(SUITE_ARGS)
 
 test-sign-in: setup # Test single sign-on in a browser, with an identity provider from npm
-	$(BIN)/python -m tests.npm oidc-provider@9.17.0
+	$(BIN)/python -m tests.npm oidc-provider@9.18.0
 	$(BIN)/pytest --set provider $(SELECT)
 
 test-image: setup # Execute the commands of deploy/Dockerfile and compose.yaml without a container engine (needs root)

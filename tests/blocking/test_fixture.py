@@ -5,6 +5,7 @@ import subprocess
 import sys
 import threading
 from datetime import timedelta
+from importlib import import_module
 
 import pytest
 
@@ -12,7 +13,6 @@ import osprotocol
 from osprotocol import Context, RunStatus, step, workflow
 from osprotocol.errors import RunCancelledError
 from osprotocol.testing import BlockingVirtualClient, Person
-from osprotocol.testing import blocking as fixture
 from tests.blocking.flows import asking, doubled, sleeping
 from tests.patience import PATIENCE_S
 
@@ -111,7 +111,7 @@ def test_a_step_that_never_ends_fails_the_test(osp: BlockingVirtualClient, monke
     async def endless(ctx: Context) -> None:
         await ctx.step(wait)
 
-    monkeypatch.setattr(fixture, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(import_module("osprotocol.testing.blocking"), "PATIENCE_S", 0.0)
     with pytest.raises(AssertionError, match="a step is still running"):
         osp.start(endless)
     release.set()

@@ -102,7 +102,7 @@ def test_a_step_can_be_pickled() -> None:
 
 
 def test_a_step_keeps_the_signature_of_its_function() -> None:
-    assert str(inspect.signature(broken)) == "(number: 'int') -> 'int'"
+    assert str(inspect.signature(broken)) == "(number: int) -> int"
     assert inspect.iscoroutinefunction(step(traced(decorated)))
 
 

@@ -7,12 +7,12 @@ import pdb
 import sys
 import threading
 from collections.abc import Callable
+from importlib import import_module
 
 import pytest
 
 from osprotocol import Context, step, task, testing, workflow
 from osprotocol._foundation import debugger, limits
-from osprotocol.testing import blocking as fixture
 
 
 def at_prompt(think: Callable[[], object]) -> None:
@@ -67,7 +67,7 @@ async def debugger_stops(ctx: Context, where: str) -> None:
 def test_the_fixture_waits_and_nothing_is_blamed(
     where: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(fixture, "PATIENCE_S", 2.0)
+    monkeypatch.setattr(import_module("osprotocol.testing.blocking"), "PATIENCE_S", 2.0)
     monkeypatch.setattr(limits, "BLOCKED_LOOP_MS", 700)
     with testing.blocking() as osp:
         assert osp.start(debugger_stops, where).status == "completed"

@@ -17,7 +17,7 @@ from typing import Any
 from tests.npm import FOLDER, NODE, install, run
 from tests.server.agents.suite_server import served
 
-PACKAGES = ("@modelcontextprotocol/conformance@0.2.0-alpha.12", "@modelcontextprotocol/inspector@2.19.0")
+PACKAGES = ("@modelcontextprotocol/conformance@0.2.0-alpha.12", "@modelcontextprotocol/inspector@2.21.0")
 
 SCENARIOS = (
     "lifecycle", "capability-negotiation", "wire-fields", "request-state-removal", "mrtr-input", "request-headers",
