@@ -105,7 +105,7 @@ console.md#start-a-run: console.md#start-a-run-from-a-form
 contributing.md#console-pages: repository/src/osprotocol/server/console/README-md.md
 contributing.md#documents: repository/tests/docs/README-md.md
 contributing.md#migrations-on-postgresql: repository/tests/releases/README-md.md#migrations-on-postgresql
-contributing.md#records-that-old-workers-would-misread: repository/tests/releases/README-md.md#records-that-old-workers-would-misread
+contributing.md#records-that-old-workers-would-misread: repository/tests/releases/README-md.md#records-that-the-previous-release-would-misread
 contributing.md#releases: repository/tests/releases/README-md.md
 contributing.md#set-up-and-test: contributing.md#make-a-change
 conversation.md: messages.md#query-the-state-of-a-run
