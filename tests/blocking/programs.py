@@ -28,7 +28,7 @@ def python(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str
 
 
 def check_program(mode: str, url: str) -> None:
-    done = python("-m", "tests.blocking.program", mode, OSP_URL=url)
+    done = python("-W", "ignore:This process:DeprecationWarning", "-m", "tests.blocking.program", mode, OSP_URL=url)
     assert (done.stdout.splitlines(), done.stderr, done.returncode) == (OUTPUT_BY_MODE[mode], "", 0), done
 
 

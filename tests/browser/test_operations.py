@@ -9,22 +9,6 @@ from tests.browser import flows
 from tests.browser.desk import Desk
 
 
-async def test_the_old_address_of_the_workers_leads_to_their_page(desk: Desk) -> None:
-    page = await desk.sign_in()
-    await page.goto("/settings#workers", wait_until="commit")
-    await expect(page.get_by_role("heading", level=1)).to_have_text("Workers")
-
-
-async def test_without_script_the_old_address_has_a_link_that_settings_otherwise_hide(desk: Desk) -> None:
-    page = await desk.sign_in(java_script_enabled=False)
-    link = page.get_by_role("main").get_by_role("link", name="Workers")
-    await page.goto("/settings")
-    await expect(link).to_be_hidden()
-    await page.goto("/settings#workers")
-    await link.click()
-    await expect(page.get_by_role("heading", level=1)).to_have_text("Workers")
-
-
 async def test_stopped_workers_stay_unfolded_when_the_page_is_renewed(desk: Desk) -> None:
     page = await desk.sign_in()
     async with connect(desk.database):

@@ -68,6 +68,8 @@ SETUPS = {
         " 'loggers': dict.fromkeys(['shop', 'osprotocol'], {'handlers': ['mail']})})"
     },
     "a file": {"at_import": "logging.getLogger('shop').addHandler(logging.FileHandler('shop.log'))"},
+    "/dev/null": {"at_import": "logging.getLogger('shop').addHandler(logging.FileHandler('/dev/null'))"},
+    "/dev/stderr": {"at_import": "logging.getLogger('shop').addHandler(logging.FileHandler('/dev/stderr'))"},
     "a NullHandler": {"at_import": "logging.getLogger('shop').addHandler(logging.NullHandler())"},
     "a handler in a process": {"in_process": "logging.getLogger('shop').addHandler(logging.StreamHandler())"},
 }

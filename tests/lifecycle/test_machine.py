@@ -370,7 +370,8 @@ class Lives(RuleBasedStateMachine):
         """Awaiting: somebody has to act and nothing executes. Anything else that lives is pending or in-progress."""
         state = self.state
         people = state.open_requests or state.pause_settled_at is not None or state.children_waiting
-        moving = state.executing or state.children_moving or state.cancel == "cancelling"
+        is_poison = any(request.kind == "attention" for request in state.requests)
+        moving = state.executing or state.children_moving or (state.cancel == "cancelling" and not is_poison)
         if state.status is RunStatus.AWAITING:
             assert people
             assert not moving

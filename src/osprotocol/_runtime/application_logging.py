@@ -45,7 +45,7 @@ def has_other_handler(record: logging.LogRecord, own: logging.Handler) -> bool:
 
 def _is_silent(handler: logging.Handler) -> bool:
     if isinstance(handler, logging.FileHandler):
-        return not handler.baseFilename.startswith(("/dev/", "/proc/"))
+        return not handler.baseFilename.startswith(("/dev/std", "/dev/fd/", "/dev/tty", "/proc/"))
     return type(handler).__name__ in ("NullHandler", "SMTPHandler", "AdminEmailHandler")  # The last is Django's.
 
 

@@ -214,7 +214,8 @@ def test_a_server_takes_the_descriptors_that_it_may_have() -> None:
     """From the soft limit to the hard one; where both are low, there are fewer places than descriptors."""
     code = """
 import resource
-from osprotocol.server.http.connections import max_connections, raise_descriptor_limit
+from osprotocol._foundation.platform import raise_descriptor_limit
+from osprotocol.server.http.connections import max_connections
 resource.setrlimit(resource.RLIMIT_NOFILE, (256, 1024))
 raise_descriptor_limit()
 print(*resource.getrlimit(resource.RLIMIT_NOFILE), max_connections())

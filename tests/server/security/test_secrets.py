@@ -375,17 +375,15 @@ async def test_errors_quote_no_secrets(caplog: pytest.LogCaptureFixture) -> None
         assert secret not in logged
 
 
-def test_log_records_are_cleaned(capsys: pytest.CaptureFixture[str]) -> None:
+def test_log_records_are_cleaned(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     """The log handler of `osp` cleans messages, their arguments and the text of exceptions."""
     try:
         raise ValueError(f"bad token {OWN}")
     except ValueError as error:
         trace = (type(error), error, error.__traceback__)
     record = logging.LogRecord("x", logging.ERROR, "f", 1, "sent %s", (SHAPES["aws"],), trace)
-    record.run_id = "run"  # any other record would be left to pytest's handlers
-    handler = show_warnings()
-    logging.getLogger().removeHandler(handler)
-    handler.handle(record)
+    monkeypatch.setattr(logging, "lastResort", None)
+    show_warnings().emit(record)
     text = capsys.readouterr().err
     assert text.count(MASK) >= 2
     assert OWN not in text

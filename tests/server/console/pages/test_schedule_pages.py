@@ -273,7 +273,7 @@ async def test_a_run_that_the_page_did_not_name_is_not_cancelled_without_a_quest
 async def test_run_now_is_not_offered_by_a_server_that_cannot_start_the_run(unknown) -> None:
     def change(transaction):
         schedule = Schedule._make(transaction.rows("find_schedule", "nightly")[0])
-        transaction.execute("put_schedule", *schedule._replace(**unknown).row)
+        transaction.execute("put_schedule", *schedule._replace(**unknown))
 
     async with world() as made:
         await make(made)
