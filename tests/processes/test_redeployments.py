@@ -254,7 +254,7 @@ async def test_a_person_is_asked_when_none_of_several_fits(shop: Shop) -> None:
         await until_it(lambda: _two_work(client))
         await _approve_all(client)
         asked = await _all_ask(client, "attention")
-        assert {len(one.payload["tried"]) for one in asked} == {2}
+        assert {len(one.payload["triedCodes"]) for one in asked} == {2}
         assert max(run.event for run in (await client.runs(limit=200)).items) < _EVENTS
     assert problems(shop.path) == []
 
