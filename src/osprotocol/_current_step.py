@@ -10,6 +10,7 @@ lazy from decimal import Decimal
 
 from osprotocol._definition import transactions
 from osprotocol._lifecycle.labels import RunLabels
+from osprotocol._lifecycle.state import Starters
 from osprotocol.errors import InvalidOptionError
 lazy from osprotocol.protocol.limit import Limit
 
@@ -57,8 +58,8 @@ class CurrentStep(ABC):
 
     @property
     @abstractmethod
-    def _starters(self) -> tuple[str, ...]:
-        """The names of the people who started the run."""
+    def _starters(self) -> Starters:
+        """Who started the run."""
 
     @property
     @abstractmethod

@@ -15,6 +15,7 @@ lazy from pydantic import TypeAdapter
 
 from osprotocol._current_step import CurrentStep as CurrentStep
 from osprotocol._definition.context_requests import ContextRequests
+from osprotocol._lifecycle.state import Starters
 from osprotocol._saga import Saga
 from osprotocol.errors import NoClientError
 from osprotocol.workflow import OwnCode, Workflow, running
@@ -67,9 +68,9 @@ class Context(ContextRequests):
     """
 
     @property
-    def _starters(self) -> tuple[str, ...]:
-        """The names of the people who started the run."""
-        return ()
+    def _starters(self) -> Starters:
+        """Who started the run."""
+        return Starters()
 
     @property
     def _labels(self) -> str:

@@ -4,8 +4,7 @@
 a remote server, and `server/auth/scoped_engine.py` wraps an engine to apply a user's permissions. Most changes to a run
 are commands for `Engine.execute`, so a new command needs no new method.
 
-The module also has the types that cross the interface, and the context variables that say who is acting. The *starters*
-of a run are the people who started it; the option `four_eyes` of an approval bars them from approving.
+The module also has the types that cross the interface, and the context variables that say who is acting.
 
 Three things have similar names. A *message* is sent to a run and gets no reply. A *call* is a message that waits for
 the run's reply. A *request* goes the other way: the run asks people for an approval, an input or attention.
@@ -27,6 +26,7 @@ from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.platform import system
 from osprotocol._foundation.systems import posix
 from osprotocol._lifecycle.commands import Command, ControlCommand
+from osprotocol._starters import callback_starters, given_unnamed
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import caller_context_override
 from osprotocol.errors import InvalidOptionError
@@ -42,7 +42,7 @@ from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.schedule import Overlap, ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
-from osprotocol.workflow import OwnCode, Workflow, running
+from osprotocol.workflow import Workflow, running
 
 ScheduleAction = Literal["pause", "resume", "delete"]
 
@@ -84,20 +84,6 @@ def name_of_user(uid: int) -> str:
 
 acting: ContextVar[Acting | None] = ContextVar("osprotocol_acting", default=None)
 """Set by a server while it handles a person's request; None elsewhere."""
-callback_starters: ContextVar[tuple[str, ...]] = ContextVar("osprotocol_callback_starters", default=())
-"""While a callback executes: the starters of its run."""
-
-
-def inherited_starters() -> tuple[str, ...]:
-    """Return the starters of the run whose workflow code, step or callback is calling; empty outside a run.
-
-    A run that such code starts inherits them.
-    """
-    # `running` holds an `OwnCode` in workflow code, and a step's context in a step. In a callback it is None.
-    running_code = running.get()
-    if running_code is None:
-        return callback_starters.get()
-    return (running_code.context if isinstance(running_code, OwnCode) else running_code)._starters
 
 
 def for_nobody() -> Variables:
@@ -109,7 +95,8 @@ def for_nobody() -> Variables:
     variables = copy_context()
     variables.run(acting.set, None)
     variables.run(running.set, None)
-    variables.run(callback_starters.set, ())
+    variables.run(callback_starters.set, None)
+    variables.run(given_unnamed.set, None)
     variables.run(caller_context_override.set, None)
     return variables
 

@@ -24,9 +24,10 @@ from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.responder import current_prompt
 from osprotocol._foundation import debugger
 from osprotocol._foundation.tasks import start_task
+from osprotocol._starters import callback_starters
 from osprotocol._tracing.contexts import caller_context_override
 from osprotocol._tracing.provider import caller_context
-from osprotocol.engine import acting, callback_starters
+from osprotocol.engine import acting
 from osprotocol.errors import BlockingCallError, EngineClosedError
 from osprotocol.workflow import running
 

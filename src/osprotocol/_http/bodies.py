@@ -237,7 +237,7 @@ def _gate_body(command: c.OpenRequest) -> bytes:
     config = ApprovalConfig(
         timeout_ms=command.timeout_ms,
         auto_approve_on_timeout=command.auto_approve,
-        approvers=command.approvers,
+        approvers=command.approvers or None,
         required_approvals=command.required,
         reject_threshold=command.threshold,
         channels=command.channels,

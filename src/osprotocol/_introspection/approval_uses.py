@@ -1,137 +1,211 @@
-"""Guesses from the bytecode of a function what it does with the result of `ctx.wait_for_approval`.
+"""Tells from a function's bytecode whether it can learn the verdict of an approval that one of its awaits yields.
 
-An `Approval` is always true, so code must read its *verdict*: ``.approved``, ``.outcome`` or ``.require()``. Code that
-does not would continue after a rejection. `_runtime/operations/requests/unread_rejections.py` asks three questions, and
-then stops the run for an operator or only warns:
+`use_of_result` follows the awaited value along every route through the function: on the stack, through variables, and
+into and out of tuples, lists and dicts. Whatever it does not understand, such as a call with the value, counts as
+reading the verdict. So the answer "discarded" is certain, and the answer "read" is not.
 
-- `use_of_result`: is the result dropped, or only tested, as in ``if approval:``? If that is missed, the run may
-  continue after a rejection.
-- `is_dropped_by`: do helpers return the result to a caller that drops it? This decides only a warning.
-- `reads_verdict_below`: is the verdict read after such a test? A wrong True gives a warning instead of a stop.
-
-An `await` compiles to ``GET_AWAITABLE`` and a loop around ``SEND``, which jumps to its argument when the result is
-there. The instruction at that place is the result's *consumer*: ``POP_TOP`` drops it, and ``STORE_FAST`` assigns it. An
-*offset* is the position of an instruction in the bytecode.
+README.md in this folder has a row for this guess, with what happens if it is wrong.
 """
 
 import dis
-from collections.abc import Sequence
-from enum import Enum, auto
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from types import CodeType, FrameType
+from typing import NamedTuple
 
-from osprotocol._introspection.bytecode import (
-    codes_in,
-    instructions_from,
-    instructions_of,
-    last_before,
-    line_of,
-    reachable_after,
-)
-from osprotocol._introspection.call_sites import CallSite
+from osprotocol._introspection.bytecode import codes_in, last_before
+from osprotocol._introspection.control_flow import Operation, operations_of
 
-_VERDICTS = frozenset(("approved", "outcome", "require"))
-_TESTS = ("TO_BOOL", "UNARY_NOT", "POP_JUMP")
-"""The prefixes of the instructions that test whether a value is true."""
-_INLINE_CODE = ("<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>", "<lambda>")
-"""The names of code that has a frame of its own, although it reads like a part of the function around it."""
+type Path = tuple[int | None, ...]
+"""Where an approval is inside a value: its index at each level, or None for any item. Empty for the approval itself."""
+
+_WHO_AND_WHEN = frozenset(("approved_by", "people", "run_id", "timestamp"))
+"""The attributes of an approval that say nothing about its verdict."""
+_LOGGERS = frozenset(("log", "print", "debug", "info", "warning", "error"))
+_READERS_OF_ALL_VARIABLES = frozenset(("locals", "vars", "eval", "exec"))
+_BLIND_CONSUMERS = frozenset(("POP_TOP", "POP_JUMP_IF_NONE", "POP_JUMP_IF_NOT_NONE", "IS_OP"))
+_MAX_NESTING = 8
 
 
-class Use(Enum):
-    """What becomes of the result of an operation."""
-
-    DROPPED = auto()
-    """The `await` is a statement of its own."""
-    ONLY_TESTED = auto()
-    """It goes to an `if` or a `not`, directly or through a local variable that has no other use."""
-    KEPT = auto()
-    """Any other use, and any that cannot be told."""
+class _MayRead(Exception):
+    """The code may learn the verdict."""
 
 
-def use_of_result(site: CallSite) -> Use:
-    """Return what the calling function does with the result of a call; `KEPT` if it awaits the call only later."""
-    # `offset` is that of the call, so `offset + 1` begins with the next instruction.
-    _, code, offset = site
-    following = instructions_from(code, offset + 1)
-    if following[0].opname != "GET_AWAITABLE":
-        return Use.KEPT
-    send = next(instruction for instruction in following if instruction.opname == "SEND")
-    consumer = _consumer_at(code, send.argval)
-    if consumer.opname == "POP_TOP":
-        return Use.DROPPED
-    if consumer.opname.startswith(_TESTS):
-        return Use.ONLY_TESTED
-    is_stored_locally = consumer.opname in ("STORE_FAST", "STORE_FAST_LOAD_FAST")
-    return Use.ONLY_TESTED if is_stored_locally and _is_only_tested(code, consumer) else Use.KEPT
+class _Held(NamedTuple):
+    """A value with the approval in it, just before the operation with the number `at`.
 
-
-def is_dropped_by(stack: Sequence[FrameType]) -> bool:
-    """Return whether the frames that await an operation only return its result, up to an `await` that drops it.
-
-    Args:
-        stack: those frames, from the outermost.
+    `place` is the name of its variable, or its depth below the top of the stack.
     """
-    for frame in reversed(stack):
-        send = last_before(frame.f_code, frame.f_lasti, "SEND")
-        consumer = "" if send is None else _consumer_at(frame.f_code, send.argval).opname
-        if consumer != "RETURN_VALUE":
-            return consumer == "POP_TOP"
-    return False
+
+    at: int
+    place: str | int
+    path: Path
 
 
-def _consumer_at(code: CodeType, offset: int) -> dis.Instruction:
-    """Return the instruction that takes the result of the `await` which ends at an offset."""
-    consumer = next(instruction for instruction in instructions_from(code, offset) if instruction.opname != "END_SEND")
-    # A jump follows the `await` in one arm of a conditional expression, for example. The consumer is at its target.
-    return _consumer_at(code, consumer.argval) if consumer.opname == "JUMP_FORWARD" else consumer
+def use_of_result(frame: FrameType, path: Path) -> frozenset[Path] | None:
+    """Return where in its result a waiting function passes on the approval that is at `path` in what it awaits.
 
-
-def _is_only_tested(code: CodeType, store: dis.Instruction) -> bool:
-    """Return whether the value that an instruction stores is only tested, until its variable gets another value."""
-    # The search below ends a path at an instruction that is not in `offsets_keeping_value`: a new assignment.
-    variable = _variables_of(store)[0]
-    offsets_keeping_value = {
-        instruction.offset
-        for instruction in instructions_of(code)
-        if not (instruction.opname == "STORE_FAST" and instruction.argval == variable)
-    }
-    # `store` is included, because ``STORE_FAST_LOAD_FAST`` may also load the variable.
-    for instruction in (store, *reachable_after(code, store.offset, offsets_keeping_value)):
-        loaded = _loaded_by(instruction)
-        if variable in loaded[:-1]:  # the next instruction can test only the value that was loaded last
-            return False
-        if variable in loaded and not instructions_from(code, instruction.offset + 1)[0].opname.startswith(_TESTS):
-            return False
-    return True
-
-
-def _loaded_by(instruction: dis.Instruction) -> Sequence[str]:
-    """Return the local variables that an instruction loads. ``STORE_FAST_LOAD_FAST`` stores the first that it names."""
-    if "LOAD_FAST" not in instruction.opname:
-        return ()
-    variables = _variables_of(instruction)
-    return variables[1:] if instruction.opname.startswith("STORE_FAST") else variables
-
-
-def _variables_of(instruction: dis.Instruction) -> Sequence[str]:
-    """Return the variables that an instruction names. Since Python 3.13, that can be two."""
-    return instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
-
-
-def reads_verdict_below(frame: FrameType) -> bool:
-    """Return whether a frame's function has ``.approved``, ``.outcome`` or ``.require`` from its current line on.
-
-    This goes by lines, and not by control flow. The attribute may be that of any object.
+    The set is empty if the function discards the approval. None means that it may read the verdict, tests the approval
+    itself, or assigns it to a plain ``_``.
     """
-    while frame.f_code.co_name in _INLINE_CODE and frame.f_back is not None:
-        frame = frame.f_back
-    instructions = (instruction for code in codes_in(frame.f_code) for instruction in instructions_of(code))
-    return any((line_of(read) or 0) >= frame.f_lineno for read in filter(_names_verdict, instructions))
+    send = last_before(frame.f_code, frame.f_lasti, "SEND")
+    # An `await` is a loop around ``SEND``, which jumps to its argument with the result.
+    is_awaiting = send is not None and frame.f_lasti < send.argval
+    return _use_from(frame.f_code, send.argval, path) if send and is_awaiting else None
 
 
-def _names_verdict(instruction: dis.Instruction) -> bool:
-    """Return whether an instruction names a verdict, as an attribute or in a pattern."""
-    if instruction.opname in ("LOAD_ATTR", "LOAD_METHOD"):
-        return instruction.argval in _VERDICTS
-    # The attributes of a pattern, as in `case Approval(approved=True)`.
-    is_tuple = instruction.opname == "LOAD_CONST" and isinstance(instruction.argval, tuple)
-    return is_tuple and not _VERDICTS.isdisjoint(instruction.argval)
+@lru_cache(maxsize=256)
+def _use_from(code: CodeType, end_of_await: int, path: Path) -> frozenset[Path] | None:
+    operations = operations_of(code)
+    at = consumer = next(at for at, operation in enumerate(operations) if operation.offset > end_of_await)
+    while operations[consumer].name == "JUMP_FORWARD":  # one arm of a conditional expression
+        [consumer] = operations[consumer].following
+    if operations[consumer].name.startswith("STORE") and operations[consumer].argument == "_":
+        return None
+    try:
+        return _Flow(code).returned_from(_Held(at, 0, path))
+    except _MayRead:
+        return None
+
+
+class _Flow:
+    """Follows a value through one function. The methods raise `_MayRead`, or yield where the value is next."""
+
+    def __init__(self, code: CodeType) -> None:
+        self._code = code
+        self._operations = operations_of(code)
+        self._returned: set[Path] = set()
+
+    def returned_from(self, start: _Held) -> frozenset[Path]:
+        pending, seen = [start], {start}
+        while pending:
+            held = pending.pop()
+            if len(held.path) > _MAX_NESTING:
+                raise _MayRead
+            operation = self._operations[held.at]
+            if isinstance(held.place, str):
+                moves = self._of_variable(operation, held.place, held.path)
+            else:
+                moves = self._on_stack(held.at, held.place, held.path)
+            pending += (new := set(moves) - seen)
+            seen |= new
+        return frozenset(self._returned)
+
+    def _of_variable(self, operation: Operation, variable: str, path: Path) -> Iterator[_Held]:
+        if operation.handler is not None:
+            yield _Held(operation.handler, variable, path)
+        if operation.name == "LOAD_GLOBAL" and operation.argument in _READERS_OF_ALL_VARIABLES:
+            raise _MayRead
+        # An inner function gets the cell of a variable by ``LOAD_FAST``, which does not read the value.
+        is_in_cell = variable in (*self._code.co_cellvars, *self._code.co_freevars)
+        if ("DEREF" if is_in_cell else "FAST") in operation.name and operation.argument == variable:
+            if operation.name.startswith(("STORE", "DELETE")):
+                return
+            if operation.name not in ("LOAD_FAST", "LOAD_DEREF"):
+                raise _MayRead
+            yield from _after(operation, 0, path)
+        yield from _after(operation, variable, path)
+
+    def _on_stack(self, at: int, depth: int, path: Path) -> Iterator[_Held]:
+        operation = self._operations[at]
+        if operation.name == "SWAP":
+            other = operation.argument - 1
+            yield from _after(operation, {0: other, other: 0}.get(depth, depth), path)
+        elif operation.name == "COPY":
+            yield from _after(operation, depth + 1, path)
+            if depth == operation.argument - 1:
+                yield from _after(operation, 0, path)
+        elif depth >= operation.pops:
+            yield from _after(operation, depth + operation.stack_effect, path)
+        elif operation.name not in _BLIND_CONSUMERS:
+            yield from self._consumed(at, depth, path)
+
+    def _consumed(self, at: int, depth: int, path: Path) -> Iterator[_Held]:
+        operation = self._operations[at]
+        match operation.name, depth:
+            case "RETURN_VALUE", _:
+                self._returned.add(path)
+            case "STORE_FAST", _:
+                yield from _after(operation, operation.argument, path)
+            case "STORE_DEREF", _:
+                self._check_inner_functions(operation.argument, path)
+                yield from _after(operation, operation.argument, path)
+            case "BUILD_TUPLE" | "BUILD_LIST", _:
+                yield from _after(operation, 0, (operation.argument - 1 - depth, *path))
+            case "BUILD_MAP", _ if depth % 2 == 0:  # a value, and not a key
+                yield from _after(operation, 0, (None, *path))
+            case "LIST_APPEND" | "MAP_ADD", 0:  # in a comprehension
+                yield from _after(operation, operation.argument - 1, (None, *path))
+            case _ if path:
+                yield from self._taken_apart(at, depth, path[0], path[1:])
+            case _:
+                if not self._is_blind_attribute(operation):
+                    raise _MayRead
+
+    def _taken_apart(self, at: int, depth: int, index: int | None, rest: Path) -> Iterator[_Held]:
+        """Follow the item at `index` out of a container that the operation consumes."""
+        operation = self._operations[at]
+        match operation.name, depth:
+            case "TO_BOOL", _:
+                return
+            case "UNPACK_SEQUENCE", _:
+                for place in range(operation.argument) if index is None else (index,):
+                    yield from _after(operation, place, rest)
+            case "UNPACK_EX", _:
+                after, before = divmod(operation.argument, 256)
+                places = range(before + 1 + after) if index is None or index >= before else (index,)
+                for place in places:
+                    yield from _after(operation, place, (None, *rest) if place == before else rest)
+            case "GET_ITER", _ if self._operations[at + 1].name == "FOR_ITER":
+                yield _Held(at + 2, 0, rest)
+            case "BINARY_SUBSCR", 1:
+                key = self._operations[at - 1]
+                is_key_known = key.name == "LOAD_SMALL_INT" and not operation.is_jump_target
+                if rest and not is_key_known:  # a slice would keep the level that an index removes
+                    raise _MayRead
+                if not is_key_known or index in (None, key.argument):
+                    yield from _after(operation, 0, rest)
+            case _:
+                raise _MayRead
+
+    def _check_inner_functions(self, variable: str, path: Path) -> None:
+        if variable in self._code.co_freevars:  # an outer function has the variable
+            raise _MayRead
+        for inner in codes_in(self._code):
+            if variable in inner.co_freevars and _Flow(inner).returned_from(_Held(0, variable, path)):
+                raise _MayRead
+
+    def _is_blind_attribute(self, operation: Operation) -> bool:
+        """Return whether an operation reads an attribute of the approval from which the code cannot learn the verdict.
+
+        People may write their verdict in `reason`, so that counts unless it only goes into a log line.
+        """
+        if operation.name != "LOAD_ATTR":
+            return False
+        is_logged_reason = operation.argument == "reason" and _is_in_log_call(self._operations, operation.span)
+        return is_logged_reason or operation.argument in _WHO_AND_WHEN
+
+
+def _after(operation: Operation, place: str | int, path: Path) -> Iterator[_Held]:
+    return (_Held(at, place, path) for at in operation.following)
+
+
+def _is_in_log_call(operations: Sequence[Operation], span: dis.Positions) -> bool:
+    """Return whether the source at `span` is part of a call such as ``ctx.log(...)`` or ``print(...)``."""
+    if None in span:
+        return False
+    logger_starts = {_start_of(named.span) for named in operations if _names_logger(named)}
+    calls = (call.span for call in operations if call.name.startswith("CALL") and None not in call.span)
+    return any(_start_of(call) in logger_starts and _start_of(call) < _start_of(span) < _end_of(call) for call in calls)
+
+
+def _names_logger(operation: Operation) -> bool:
+    return operation.name in ("LOAD_ATTR", "LOAD_GLOBAL") and operation.argument in _LOGGERS
+
+
+def _start_of(span: dis.Positions) -> tuple[int, int]:
+    return span.lineno or 0, span.col_offset or 0
+
+
+def _end_of(span: dis.Positions) -> tuple[int, int]:
+    return span.end_lineno or 0, span.end_col_offset or 0

@@ -9,6 +9,7 @@ import dis
 from collections.abc import Container, Iterator
 from functools import lru_cache
 from types import CodeType
+from typing import Any
 
 _NO_EFFECT = ("NOP", "EXTENDED_ARG", "NOT_TAKEN")
 _JUMP_OPCODES = frozenset((*dis.hasjrel, *dis.hasjabs))
@@ -73,6 +74,17 @@ def line_of(instruction: dis.Instruction) -> int | None:
     return instruction.positions.lineno if instruction.positions else None
 
 
+def falls_through(instruction: dis.Instruction) -> bool:
+    """Return whether the next instruction in the bytecode can be executed after this one."""
+    return instruction.opname not in _UNCONDITIONAL_JUMPS and instruction.opname not in _EXITS
+
+
+def exception_table_of(code: CodeType) -> list[Any]:
+    """Return the rows of a function's exception table, each with the offsets `start`, `end` and `target`."""
+    table: list[Any] = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
+    return table
+
+
 def reachable_after(code: CodeType, offset: int, within: Container[int]) -> Iterator[dis.Instruction]:
     """Yield the instructions that can be executed after the one at an offset, if nothing raises.
 
@@ -93,5 +105,5 @@ def reachable_after(code: CodeType, offset: int, within: Container[int]) -> Iter
             if instruction.opcode in _JUMP_OPCODES:
                 # The `argval` of a jump is the offset of its target.
                 pending.append(instruction.argval)
-            if instruction.opname in _UNCONDITIONAL_JUMPS or instruction.opname in _EXITS:
+            if not falls_through(instruction):
                 break

@@ -18,9 +18,9 @@ import dis
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from types import CodeType
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from osprotocol._introspection.bytecode import instructions_from, instructions_of, line_of
+from osprotocol._introspection.bytecode import exception_table_of, instructions_from, instructions_of, line_of
 from osprotocol._introspection.except_clauses import Clauses, clauses_in
 
 _OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
@@ -78,7 +78,7 @@ class _Jump(NamedTuple):
 @lru_cache(maxsize=1_024)
 def unwinding_at(code: CodeType, offset: int) -> Unwinding:
     """Return the handlers that an exception passes if the instruction at an offset raises it."""
-    table = _exception_table(code)
+    table = exception_table_of(code)
     managers = async_managers = 0
     ctx_variables: list[str] = []
     with_operation: list[Clauses] = []
@@ -122,7 +122,7 @@ def finally_blocks(code: CodeType) -> list[Handler]:
 def handlers_in(code: CodeType) -> list[Handler]:
     """Return the `finally` blocks of a function, and the `except` clauses of each `try` statement."""
     instructions = instructions_of(code)
-    target_by_offset = {offset: row.target for row in _exception_table(code) for offset in range(row.start, row.end)}
+    target_by_offset = {offset: row.target for row in exception_table_of(code) for offset in range(row.start, row.end)}
     # The protector of a handler is the target of the handler's own first instruction.
     handler_by_protector = {target_by_offset[handler.offset]: handler for handler in _empty_handlers(instructions)}
     # An exception from the `try` block jumps to the handler's first instruction, and from there to the protector. An
@@ -142,12 +142,6 @@ def handlers_in(code: CodeType) -> list[Handler]:
             if instruction.opname == "YIELD_VALUE":
                 handler.awaits.add(line)
     return list(handler_by_protector.values())
-
-
-def _exception_table(code: CodeType) -> list[Any]:
-    """Return the rows of a function's exception table, each with the offsets `start`, `end` and `target`."""
-    table: list[Any] = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
-    return table
 
 
 def _jumps_of_exception(offset: int, target_by_offset: dict[int, int]) -> Iterator[_Jump]:

@@ -35,14 +35,10 @@ class Approval(request.Approval[Any]):
     responses: tuple[Response, ...] = ()
     value: Any = Field(default=None, exclude=True, repr=False)
 
-    def require(self) -> Approval:
-        """Return the approval if it was granted. Otherwise raise the rejection with the first release's message."""
-        try:
-            super().require()
-        except ApprovalRejectedError as error:
-            restore_error_text(error)
-            raise
-        return self
+    def _error(self) -> ApprovalRejectedError:
+        error = super()._error()
+        restore_error_text(error)
+        return error
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, request.Approval) and vars(self) == vars(other)

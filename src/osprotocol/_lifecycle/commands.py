@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 from osprotocol._lifecycle.eligibility import Eligibility
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.policy import Quota
+from osprotocol._lifecycle.state import RequestState
 from osprotocol.protocol.approval import Channel
 from osprotocol.protocol.timeout import Timeout
 
@@ -123,6 +124,7 @@ class Start(NamedTuple):
     has_timed_ancestor: bool | None = None
     start_functions: str | None = None
     has_own_cleanup_timeout: bool | None = None
+    has_unnamed_starter: bool | None = None
     former_input: bytes | None = None
     former_line: str | None = None
 
@@ -389,6 +391,13 @@ class ResolveCancel(NamedTuple):
     veto: bool
 
 
+class InterruptedApproval(NamedTuple):
+    """An approval that was cancelled before its votes had decided it, and the facts about each of its voters."""
+
+    request: RequestState
+    eligibilities: tuple[Eligibility, ...]
+
+
 class OpenRequest(NamedTuple):
     """Open a request: a question to people, or a wait for a message.
 
@@ -400,6 +409,7 @@ class OpenRequest(NamedTuple):
         timeout_ms, escalate_ms: how long after its opening the request expires, and is escalated.
         release: the worker gives up its claim in the same commit.
         key: an unused key for the request's row.
+        interrupted: the same approval before a retry, whose votes it takes over.
     """
 
     epoch: int | None
@@ -427,6 +437,7 @@ class OpenRequest(NamedTuple):
     message: str | None = None
     topic: str | None = None
     is_from_interrupt: bool = False
+    interrupted: InterruptedApproval | None = None
 
 
 class Withdraw(NamedTuple):

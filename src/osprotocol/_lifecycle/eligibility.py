@@ -139,6 +139,11 @@ class VoterSlot(NamedTuple):
         """Return whether the person who was given this slot answers on their own behalf."""
         return self.is_alias or identity(self.name) == identity(person)
 
+    def response_fields(self, person: str) -> dict[str, str]:
+        """Return the fields with which a person's stored answer names this slot."""
+        fields = {} if identity(self.name) == identity(person) else {"onBehalfOf": self.name}
+        return fields if self.group is None else fields | {"group": self.group}
+
 
 class _VoterSlots:
     """The voter slots of one request, for the people whom an `Eligibility` describes.

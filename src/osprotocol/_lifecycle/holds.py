@@ -22,8 +22,6 @@ STORED_HOLDS = ("pause", "request")
 """The holds that keep a run from being ready. They last until somebody acts on the run or on an ancestor."""
 RESTORED = "restored"
 """The reason of the attention request that holds a run in a restored backup."""
-REJECTION = "rejection"
-"""The reason of the attention request that holds a run whose code has not read that an approval was rejected."""
 
 
 def hold_reason_of(state: RunState, begins_at: int | None = None, *, is_queue_paused: bool = False) -> Hold | None:
@@ -73,11 +71,6 @@ def is_about_unfinished_work(request: RequestState) -> bool:
 def is_about_undo(kind: str, payload: object) -> bool:
     """Return whether a request of this kind, with this decoded payload, was opened by the rollback of a saga."""
     return _is_about(UNDO, kind, payload)
-
-
-def is_about_rejection(kind: str, payload: object) -> bool:
-    """Return whether a request of this kind, with this decoded payload, asks about an unread rejection."""
-    return _is_about(REJECTION, kind, payload)
 
 
 def is_about_mismatch(kind: str, payload: object) -> bool:

@@ -8,6 +8,7 @@ computes the delay before a retry.
 from functools import lru_cache
 from typing import NamedTuple
 
+from osprotocol._lifecycle.state import RunState, Starters
 from osprotocol._values.json import decode, encode, reads_stored
 from osprotocol.protocol.budget import PARTS, Budget
 from osprotocol.protocol.cancel import Cancel
@@ -126,6 +127,11 @@ def parse_policy(text: str) -> Policy:
         return _DEFAULT
     fields = decode(text)
     return Policy(**{**fields, "starters": tuple(fields.get("starters", ()))})
+
+
+def starters_of(run: RunState) -> Starters:
+    """Return the starters that a run passes on to the runs that its code starts."""
+    return Starters(parse_policy(run.policy).starters, bool(run.has_unnamed_starter))
 
 
 @lru_cache(maxsize=1_024)

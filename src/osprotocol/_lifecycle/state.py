@@ -18,6 +18,13 @@ from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
 
 
+class Starters(NamedTuple):
+    """The people who started, retried or forked a run, the latest first, and its `RunState.has_unnamed_starter`."""
+
+    names: tuple[str, ...] = ()
+    is_unnamed: bool = False
+
+
 class RequestState(NamedTuple):
     """A request: a durable question to people, or a wait for a message.
 
@@ -77,6 +84,11 @@ class RequestState(NamedTuple):
     rules: str = "{}"
     at_sign: str = "group"
     is_from_interrupt: bool | None = False
+
+    @property
+    def opening_event(self) -> int:
+        """The number of the event that opened the request, with which its id ends."""
+        return int(self.id.rpartition("-")[2])
 
     @property
     def is_open(self) -> bool:
@@ -155,6 +167,7 @@ class RunState:
         start_functions: JSON of the names of the deciding callbacks that its start passed, such as ``should_retry``.
         saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while a block rolls back. None after the run's end.
         has_own_cleanup_timeout: its program has explicitly set a ``graceful_timeout_ms`` that equals the default.
+        has_unnamed_starter: Python code without ``by`` has started it, or the run from which it has its starters.
         requests: its open requests, and the request that closed last. This is not a column, and must stay the last
             field.
     """
@@ -233,6 +246,7 @@ class RunState:
     start_functions: str | None = None
     saga: str | None = None
     has_own_cleanup_timeout: bool | None = None
+    has_unnamed_starter: bool | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
@@ -391,6 +405,7 @@ _IMMUTABLE = frozenset(
 ) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
 _IMMUTABLE |= {"queue", "expires_at", "keep_us", "started_in"}
 _IMMUTABLE |= {"has_declared_timeout", "has_timed_ancestor", "start_functions", "has_own_cleanup_timeout"}
+_IMMUTABLE |= {"has_unnamed_starter"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """The columns that a command may change."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields

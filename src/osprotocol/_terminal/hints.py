@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol._foundation.platform import system
+from osprotocol._legacy.rejection_requests import is_about_rejection
 from osprotocol._lifecycle import calls
-from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._terminal.text import clean, duration, instant, short, so_far
 from osprotocol.errors import _consequences

@@ -52,7 +52,7 @@ async def run_graph(
     config: RunnableConfig | None = None,
     *,
     at_most_once: Collection[str] = (),
-    approvers: Sequence[str] = (),
+    approvers: Sequence[str] | None = None,
     timeout: float | timedelta | None = None,
     stream: Stream = False,
     **options: Any,
@@ -97,7 +97,7 @@ async def run_graph(
         problem = "must be 'values', since a replayed node streams nothing; use stream=, or current_step().send"
         raise InvalidOptionError("run_graph.stream_mode", problem)
     # `rules` says who may answer the graph's requests, and until when. The text names this function in errors.
-    rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
+    rules = approval_config(None, "run_graph", approvers=approvers, timeout=timeout)
     graph_run = GraphRun(
         frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once),
         GraphTranscript(stream),

@@ -1,14 +1,14 @@
 """The wire models for requests, in which a run asks people something, and for their answers.
 
 `Request` is what clients read. Its methods, such as `approve`, send an answer through the `_Responder` that the client
-has attached. `Approval` is the result that workflow code gets from `ctx.wait_for_approval`. Its hooks report truth
-tests and reads to `_observers.py`, so that the runtime can detect an ignored rejection.
+has attached. `Approval` is the result that workflow code gets from `ctx.wait_for_approval`.
 
 A *gate* is a request that was added to a run from outside. An *interrupt* is an input request from LangGraph's
 ``interrupt()`` that also accepts approve and reject.
 """
 
-import sys
+from collections.abc import Callable
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, Protocol
 
 from pydantic import Field, PrivateAttr
@@ -17,7 +17,6 @@ from osprotocol._values.attachments import Attachment, attachments_in
 from osprotocol._values.redaction import merge_secrets_schemas
 from osprotocol.documents import File
 from osprotocol.errors import ApprovalRejectedError, AttachmentNotFoundError, InvalidOptionError, NoClientError
-from osprotocol.protocol._observers import observer_by_id
 from osprotocol.protocol._wire import Instant, Wire
 from osprotocol.protocol.large import LargeValue
 
@@ -301,19 +300,11 @@ class Approval[T = Any](Wire):
         return tuple(dict.fromkeys(names))
 
     def __bool__(self) -> bool:
-        """Return True, even after a rejection. Test `approved` instead."""
-        # It must stay true: code such as `if approval and not approval.approved` would miss a rejection.
-        if (observer := observer_by_id.get(id(self))) is not None:
-            # Frame 1 is the code that tests the approval.
-            observer.on_truth_test(sys._getframe(1))
+        """Return True if it was approved, and otherwise raise as `require` does."""
+        # Not False, with which `if approval and not approval.approved` would miss a rejection.
+        if not self.approved:
+            (on_tested_denial.get() or type(self).require)(self)
         return True
-
-    if not TYPE_CHECKING:  # Type checkers accept any attribute on a class with `__getattribute__`.
-
-        def __getattribute__(self, name: str) -> Any:
-            if name in _OBSERVED_ATTRIBUTES and (observer := observer_by_id.get(id(self))) is not None:
-                observer.on_read()
-            return super().__getattribute__(name)
 
     def require(self) -> Approval[T]:
         """Return this approval if it was approved. Otherwise, raise an error that cancels the run.
@@ -322,10 +313,12 @@ class Approval[T = Any](Wire):
             ApprovalRejectedError: it was rejected or expired.
         """
         if not self.approved:
-            raise ApprovalRejectedError(self.run_id, self.outcome, self.reason)
+            raise self._error()
         return self
 
+    def _error(self) -> ApprovalRejectedError:
+        return ApprovalRejectedError(self.run_id, self.outcome, self.reason)
 
-_OBSERVED_ATTRIBUTES = frozenset((*Approval.model_fields, "people", "require", "__dict__"))
-"""The attributes whose access counts as reading an approval: the public ones, and ``__dict__``, through which pydantic
-serializes, prints and copies it."""
+
+on_tested_denial: ContextVar[Callable[[Approval], object] | None] = ContextVar("osprotocol_denial", default=None)
+"""In a run, the function that takes the place of `Approval.require` in a truth test."""

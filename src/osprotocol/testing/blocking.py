@@ -30,9 +30,10 @@ from osprotocol._blocking.routes import ConnectedRoute, Route, route_by_client
 from osprotocol._client.current import connected
 from osprotocol._client.engine_access import engine_of
 from osprotocol._runtime import django_connections
+from osprotocol._starters import callback_starters
 from osprotocol.client import Client
 from osprotocol.connect import _test_hosts
-from osprotocol.engine import Engine, callback_starters
+from osprotocol.engine import Engine
 from osprotocol.testing._applications import Applications
 from osprotocol.testing._resting import FixtureEngineMonitor, RestingClock, application_task
 from osprotocol.testing._seeds import insert_seeds

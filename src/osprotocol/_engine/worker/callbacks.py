@@ -34,13 +34,14 @@ from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._foundation.clock import loop_s, monotonic_s
 from osprotocol._foundation.tasks import start_task
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.policy import starters_of
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime import django_connections
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.redacted_errors import redacted_copy
+from osprotocol._starters import callback_starters
 from osprotocol._store.operations import Grouped
 from osprotocol._store.tallies import Tally, add_tallies
 from osprotocol._store.transaction import Change, Transaction
@@ -49,7 +50,6 @@ from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expand_placeholder, large_value_in, needs_loading, with_loaded_value
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.serialization.codec import Codec
-from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
@@ -193,7 +193,7 @@ class Callbacks:
         if state is not None:
             # These tie the function to its run: runs that it starts inherit from that run, and its log records name
             # that run.
-            variables.run(callback_starters.set, parse_policy(state.policy).starters)
+            variables.run(callback_starters.set, starters_of(state))
             variables.run(callback_labels.set, state.labels)
             variables.run(given_run_id.set, state.id)
             variables.run(run_of_callback.set, state)

@@ -44,6 +44,7 @@ from osprotocol._runtime.core.pools.checkpoints import delete_leftovers
 from osprotocol._runtime.failures import error_info, failed_items_of, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.requests.denials import cancel_reason_for
 from osprotocol._runtime.operations.steps.abandoned_threads import report_running_steps
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
@@ -127,9 +128,8 @@ class Completer:
             return
         # A rejected approval that the code does not catch cancels the run, and is no failure.
         if isinstance(error, ApprovalRejectedError):
-            reason = error.reason or f"approval {error.outcome}"
             # None is the actor: nobody has requested this cancel.
-            self._finish(attempt, c.EndCancelled(attempt.claim.epoch, reason, None))
+            self._finish(attempt, c.EndCancelled(attempt.claim.epoch, cancel_reason_for(attempt, error), None))
             return
         # After a crash, a step may have been cut off. The run may have to stop for that first, because a retry could
         # take another path and give the step another idempotency key.
@@ -262,9 +262,6 @@ class Completer:
 
         if self._host.running.parts.ended:
             self._host.running.parts.store_end_markers()
-        # These approvals were rejected, and the code never read that.
-        for rejection in attempt.diagnostics.unread_rejections.values():
-            attempt.claim.warn_once(rejection.warning)
         self._logs.flush()  # The log goes first, so that a reader who sees the end can read all of it.
         # A failure and an unfinished cleanup need further work in their transaction. Other ends are only a command.
         if isinstance(command, c.Fail):

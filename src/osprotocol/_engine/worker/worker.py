@@ -25,7 +25,13 @@ from functools import partial
 from typing import Any
 
 from osprotocol._engine.runs.paused_runs import refill_queues
-from osprotocol._engine.runs.start import StartCommands, accept, start_child, with_inherited_labels
+from osprotocol._engine.runs.start import (
+    StartCommands,
+    accept,
+    start_child,
+    with_inherited_labels,
+    with_inherited_starters,
+)
 from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
 from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
@@ -41,7 +47,6 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.active_clock import may_count_downtime
 from osprotocol._lifecycle.holds import is_overdue
-from osprotocol._lifecycle.policy import parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.calls.compare import Difference
@@ -407,8 +412,7 @@ class Worker:
 
         The run inherits the labels of `starter`, and the people who started `starter` count as its starters too.
         """
-        starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
-        start = with_inherited_labels(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
+        start = with_inherited_starters(with_inherited_labels(start, starter.labels), starter)
         state, is_new = accept(transaction, workflow, start._replace(started_in=starter.id), workflow.run_options)
         # A dry run only collects the transaction's reads, and must change nothing outside of it.
         if is_new and not transaction.is_dry_run:

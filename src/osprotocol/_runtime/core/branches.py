@@ -91,12 +91,14 @@ class HostedCode(Protocol):
 
     Attributes:
         claim: the claim of the attempt that hosts the code.
+        main_task: the task whose result `ctx.host` returns.
         tasks: the tasks of the code, except those inside steps.
         may_continue: during a replay, the code may call another operation without receiving an outcome first.
         is_over: the `ctx.host` call has ended.
     """
 
     claim: Claim
+    main_task: asyncio.Task[Any] | None
     tasks: WeakSet[asyncio.Task[Any]]
     may_continue: bool
     is_over: bool
@@ -139,11 +141,13 @@ class BranchGroup:
         lag: in a race, how many microseconds after it happened the last outcome was delivered; see `outcome_queue.py`.
         event: the number of the event that recorded that last outcome.
         has_code: the group has several branches, and at least one of them is more than a single operation.
+        final_error: what a group that failures do not stop raises once all its branches have ended.
         is_rollback: the group's only branch runs the undos of a `ctx.saga`.
         is_map: each branch is the call for one item of a `ctx.map`.
         indexes: for each branch of a gather or map, the index of its outcome among the results; None in other groups.
     """
 
+    final_error: Exception | None = None
     is_rollback = False
     is_map = False
     indexes: Sequence[int] | None = None
@@ -159,6 +163,10 @@ class BranchGroup:
     def note_stop(self, *, cleans_up: bool) -> None:
         """Mark the group as stopped, so that its branches start nothing new."""
         self.is_stopped, self.cleans_up = True, cleans_up
+
+    def raise_at_end(self, error: Exception) -> None:
+        """Set the `final_error`, unless there is one."""
+        self.final_error = self.final_error or error
 
     def inherit_cause(self, is_race: bool, failure: BaseException | None) -> None:
         """Copy to the group of a hosted operation why the hosted code is stopped: a lost race, or a `failure`."""
@@ -534,12 +542,12 @@ def stack_of(branch: Branch | None) -> list[FrameType]:
     """Return the frames of all code that waits for a branch's operation, outermost first."""
     stack: list[FrameType] = []
     while branch is not None:
-        stack[:0] = _own_frames(branch)
+        stack[:0] = own_frames(branch)
         branch = branch.parent
     return stack
 
 
-def _own_frames(branch: Branch) -> Iterable[FrameType]:
+def own_frames(branch: Branch) -> Iterable[FrameType]:
     """Return the frames of one branch without those of its parents, outermost first."""
     if branch.calling_task is not None:
         return application_frames(branch.calling_task)

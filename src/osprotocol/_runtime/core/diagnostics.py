@@ -7,7 +7,6 @@ every mistake is recorded in that way:
     the code                      the consequence
     forgets an `await`            a recorded `NotAwaitedError`
     makes a foreign await         a warning; in a strict workflow, an error that the code may catch
-    ignores a rejected approval   only noted here; `operations/requests/unread_rejections.py` acts on it
     keeps swallowing `Unwind`     `driver.py` *abandons* the code, that is never resumes it
 
 A *foreign await* awaits something other than a context operation, and so cannot be replayed. `Unwind`
@@ -15,7 +14,7 @@ A *foreign await* awaits something other than a context operation, and so cannot
 """
 
 import warnings
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, NoReturn
 
 from osprotocol._introspection.call_sites import CallSite, location_of
 from osprotocol._introspection.foreign_awaits import await_location, name_of_awaited
@@ -30,26 +29,6 @@ Nested cleanup blocks each receive the signal once without swallowing it, so the
 """
 
 
-class UnreadRejection(NamedTuple):
-    """An approval that was not granted, and that the code has dropped or treated as true.
-
-    Attributes:
-        position: the position of the approval.
-        description: describes the approval for people.
-        ignored_at: the position of the branch when it ignored the rejection.
-        warning: the message that reports the problem, with the line and the fix.
-        stops: whether the run stops before its next effect, for an operator to decide. False if the code may be right.
-        is_in_cleanup: the rejection was ignored after the run's cancel.
-    """
-
-    position: str
-    description: str
-    ignored_at: str
-    warning: str
-    stops: bool
-    is_in_cleanup: bool
-
-
 class Diagnostics:
     """The mistakes that an attempt's code has made.
 
@@ -57,7 +36,6 @@ class Diagnostics:
         error: the first misuse, with which the attempt fails whatever its code does afterward; None if there is none.
         unawaited: the call site of each operation that the code has called and not awaited yet, by the operation's
             hash. Each `ContextOperation` adds and removes itself.
-        unread_rejections: by position, the ignored rejections that no effect has followed yet.
         ignores_unwind: the code has swallowed `Unwind` too often, and is abandoned at its next operation.
         warned_locations: the locations of the foreign awaits that were already reported.
     """
@@ -68,7 +46,6 @@ class Diagnostics:
         self._scheduler, self._claim = scheduler, scheduler.claim
         self.error: OSProtocolError | None = None
         self.unawaited: dict[int, CallSite] = {}
-        self.unread_rejections: dict[str, UnreadRejection] = {}
         self.ignores_unwind = False
         self._unwinds_raised = 0
 
@@ -90,14 +67,6 @@ class Diagnostics:
             _, last_call = self.unawaited.popitem()
             self.error = not_awaited_error(last_call)
         return self.error or error
-
-    def note_rejection(self, rejection: UnreadRejection) -> None:
-        """Note a rejection that the code has not read."""
-        self.unread_rejections[rejection.position] = rejection
-
-    def forget_rejection(self, position: str) -> None:
-        """Forget the rejection at a position, because the code has read it after all or has passed its next effect."""
-        self.unread_rejections.pop(position, None)
 
     def on_never_awaited(self, operation_hash: int) -> None:
         """Record a misuse for an operation that was garbage-collected without having started.

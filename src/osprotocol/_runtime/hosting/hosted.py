@@ -119,13 +119,14 @@ class Hosted:
 
     Attributes:
         attempt: the attempt whose code called `ctx.host`.
+        position: the position of that call.
+        main_task: the task that runs the code's coroutine.
         numbering: assigns positions to the operations.
         tasks: the code's asyncio tasks, except those inside steps.
         may_continue: whether replayed code may still call an operation without getting an outcome first.
         is_over: whether `ctx.host` has returned or raised. Tasks that outlive it can call no operation.
         snapshots: the newest snapshot of each object that the code's steps share, by name; for `shared_state.py`.
         _branch: the calling branch.
-        _task: the task that runs the code's coroutine.
         _swaps: the positions that `renumbering.py` has exchanged after an edit.
         _wait: what `_branch` waits on until something ends.
         _open_operations: the branch of each unfinished operation, with the group through which it can be stopped.
@@ -135,8 +136,8 @@ class Hosted:
             result.
         _callers: the tasks that are waiting for an operation.
         _exposed: futures for the end of each running step whose early parts, such as tokens, the code has seen.
-        _has_code_ended: whether `_task` has ended, and no cleanup of other tasks is awaited.
-        _has_seen_cancel: whether `_task` was cancelled before it had ended.
+        _has_code_ended: whether `main_task` has ended, and no cleanup of other tasks is awaited.
+        _has_seen_cancel: whether `main_task` was cancelled before it had ended.
         _has_skipped_cleanup: whether `_report_skipped_cleanup` has logged its line.
         _is_behind: whether the code's tasks have yet to begin, or to react to an outcome; see `catches_up`.
         _chapter_end: the signal with which one of the operations has ended the chapter.
@@ -152,16 +153,16 @@ class Hosted:
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
         self.attempt, self.claim = attempt, attempt.claim
         self._branch = branch
-        self._position = branch.next_position()
-        self.numbering = Numbering(attempt, self._position)
-        self._swaps = Swaps(self.numbering.stored.swaps, self._position)
+        self.position = branch.next_position()
+        self.numbering = Numbering(attempt, self.position)
+        self._swaps = Swaps(self.numbering.stored.swaps, self.position)
         self._outer = hosting.get()
         self.snapshots: dict[str, Snapshot] = {}
 
         # The code.
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
         self.is_over = False
-        self._task: asyncio.Task[Any] | None = None
+        self.main_task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self._has_code_ended = False
         self._has_seen_cancel = False
@@ -200,14 +201,14 @@ class Hosted:
         context.run(lineage.set, self.numbering.root)
         # A subject that was declared for this `ctx.host` itself must not apply to the operations inside it.
         context.run(subject_of_next.set, None)
-        self._task = task = start_task(coroutine, context=context)
+        self.main_task = task = start_task(coroutine, context=context)
         task.add_done_callback(self._wake)
         self.tasks.add(task)
         # The task factory has counted the new task as one of the enclosing host's.
         if self._outer is not None:
             self._outer.tasks.discard(task)
         self._branch.set_hosted(self)
-        self.attempt.expect_end_of(self, self._position)
+        self.attempt.expect_end_of(self, self.position)
         self.note_activity()
         try:
             with tracking_lineage(self.attempt.worker.loop):
@@ -226,7 +227,7 @@ class Hosted:
             self._cancel_idle_check()
             if self.attempt.caller.generated_values is not None:
                 # The code after `ctx.host` may use the UUIDs and random numbers that were generated inside it.
-                self.attempt.caller.generated_values.join(self._position)
+                self.attempt.caller.generated_values.join(self.position)
         # A stop overrides whatever the code has returned or raised. `stop` has its two forms.
         if self._stop_cause is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
@@ -341,11 +342,11 @@ class Hosted:
         """Cancel the code once it has reacted to all outcomes, so that a replay cancels it at the same await."""
 
         def cancel() -> None:
-            assert self._task is not None
+            assert self.main_task is not None
             # A stop lets a branch finish its cleanup, but asyncio raises a cancel wherever a task waits.
             if self._stop_cause is not None and self._is_any_caller_in_cleanup:
                 self._report_skipped_cleanup(_STOPPED_CLEANUP)
-            self._has_seen_cancel |= self._task.cancel(reason)
+            self._has_seen_cancel |= self.main_task.cancel(reason)
             self.note_activity()
             self.attempt.barrier.let_hosted_tasks_settle()
 

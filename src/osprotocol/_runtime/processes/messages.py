@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Any, Literal, NamedTuple, TypeAlias
 
 from osprotocol._client.current import Target
+from osprotocol._lifecycle.state import Starters
 from osprotocol._runtime.processes.django_setup import DjangoSetup
 
 _LENGTH = struct.Struct("!Q")
@@ -105,7 +106,7 @@ class CallRequest(NamedTuple):
         payload: the function, its codec, its arguments and the hooks, from `dump_call`.
         modules: the modules that the payload refers to, by name.
         environment: the worker's current state.
-        starters: the people who started, retried or forked the step's run, the latest first.
+        starters: who started the step's run.
         span: the context of the step's span and the attributes for its children; None if the worker does not trace.
         run_id: the id of the step's run.
         labels: the labels of the step's run, as JSON.
@@ -124,7 +125,7 @@ class CallRequest(NamedTuple):
     payload: bytes
     modules: dict[str, ModuleSource]
     environment: Environment
-    starters: tuple[str, ...]
+    starters: Starters
     span: tuple[str | None, dict[str, Any]] | None
     run_id: str
     labels: str

@@ -70,12 +70,33 @@ class UnreadAnswer:
 
 @dataclass(frozen=True)
 class QuestionedRejection:
-    """The code did not read that the approval here was rejected, so an operator was asked.
+    """0.6.0 has asked an operator about the denied approval here. The value has the ``requestId`` of that question.
 
-    The marker's value has the ``requestId`` of that question (`operations/requests/unread_rejections.py`).
+    See `_legacy/rejections.py`.
     """
 
     name: ClassVar[str] = "osprotocol rejection"
+
+
+@dataclass(frozen=True)
+class RaisedDenial:
+    """Before this position, a test or discard of a denied approval has raised (`operations/requests/denials.py`)."""
+
+    name: ClassVar[str] = "osprotocol denied"
+
+
+@dataclass(frozen=True)
+class UnreadDenial:
+    """A child run's code can only return the denied approval that it gets here (`operations/requests/denials.py`).
+
+    `approval` identifies the approval within the run's result.
+    """
+
+    approval: str
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol returns {self.approval}"
 
 
 @dataclass(frozen=True)
@@ -303,6 +324,8 @@ Marker: TypeAlias = (
     | CountedGeneratedValues
     | UnreadAnswer
     | QuestionedRejection
+    | RaisedDenial
+    | UnreadDenial
     | FirstStep
     | SavesCheckpoints
     | DeclinedPatch
@@ -325,6 +348,7 @@ _MARKERS_WITHOUT_FIELDS: tuple[Marker, ...] = (
     CountedGeneratedValues(),
     UnreadAnswer(),
     QuestionedRejection(),
+    RaisedDenial(),
     FirstStep(),
     AbandonedSaga(),
     UndoneCall(),
@@ -356,6 +380,8 @@ def parse_marker(name: str) -> Marker | None:
             return SavesCheckpoints(" ".join(words))
         case ["declined", patch]:
             return DeclinedPatch(patch)
+        case ["returns", approval]:
+            return UnreadDenial(approval)
         case ["old", patch]:
             return OldCode(patch)
         case ["job", *words] if identical_calls := parse_details(" ".join(words)).identical_calls:

@@ -46,6 +46,9 @@ SELECT {requests} FROM requests WHERE run IN (SELECT key FROM family) AND kind I
 SELECT key FROM runs r WHERE parent = ? AND /* indexed */ (parent IS NOT NULL) AND ended_at + 0 > 0 AND workflow || '' = ?
 AND (position = ? OR input_digest = ?) AND NOT ({in_past_chapter});
 
+-- name: interrupted_approvals
+SELECT {requests} FROM requests WHERE run = ? AND kind = 'approval' AND status = 'cancelled' AND responses <> '[]';
+
 -- Rejections, and the requests that have repeated one and got no approval: the run with the rejection may be deleted.
 -- name: vetoes_of_run
 SELECT {requests} FROM requests WHERE run = ?

@@ -222,6 +222,9 @@ FROM runs WHERE key IN (SELECT key FROM family);
 -- name: starts_by
 SELECT value FROM journal WHERE run = ? AND type = 'step.started' AND substr(name, 1, 6) = 'start ';
 
+-- name: marker_of_run
+SELECT number FROM journal WHERE run = (SELECT key FROM runs WHERE id = ?) AND type = 'patch.taken' AND name = ? LIMIT 1;
+
 -- name: seed_of_run
 SELECT seed FROM runs WHERE id = ?;
 

@@ -20,6 +20,7 @@ import typer
 from osprotocol._definition.parameters import Arguments, as_named_fields_by_shape
 from osprotocol._definition.queues import DEFAULT_QUEUE, chosen_queues
 from osprotocol._foundation.platform import system
+from osprotocol._starters import starting_for
 from osprotocol._terminal.hints import Hints, had_already_ended
 from osprotocol._terminal.text import real_now
 from osprotocol._text.status import is_pause
@@ -66,7 +67,8 @@ class _NewRun(NamedTuple):
     async def start(self, client: Client) -> Execution[Any]:
         """Start the run on a client, and return its handle."""
         args, kwargs = self.arguments
-        return await client.start(self.workflow, *args, **kwargs)
+        with starting_for(is_unnamed=False):
+            return await client.start(self.workflow, *args, **kwargs)
 
 
 @command("run")

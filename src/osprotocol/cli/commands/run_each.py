@@ -13,6 +13,7 @@ from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import BYTE_ORDER_MARK
 from osprotocol._foundation.platform import system
+from osprotocol._starters import starting_for
 from osprotocol._text.format import count
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -46,9 +47,9 @@ async def start_each(
     async with session.connect(create=True) as client:
         # The inputs are already encoded, so this calls the engine directly. `with_caller_labels` adds the labels of the
         # `on_start` hooks.
-        run_ids = await engine_of(client).start_many(
-            workflow, inputs, with_caller_labels(workflow, workflow.run_options)
-        )
+        options = with_caller_labels(workflow, workflow.run_options)
+        with starting_for(is_unnamed=False):
+            run_ids = await engine_of(client).start_many(workflow, inputs, options)
     if session.json:
         write(to_json(RunIds(run_ids=tuple(run_ids))))
         return ExitCode.SUCCESS

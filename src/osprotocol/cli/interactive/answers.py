@@ -16,7 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
+from osprotocol._legacy.rejection_requests import is_about_rejection
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError

@@ -15,7 +15,8 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
+from osprotocol._legacy.rejection_requests import is_about_rejection
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._text.changes import changes_between, changes_of, summary

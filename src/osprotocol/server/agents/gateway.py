@@ -17,6 +17,7 @@ from urllib.parse import quote
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.responder import Responder
 from osprotocol._lifecycle.interrupts import is_interrupt
+from osprotocol._starters import starting_for
 from osprotocol._text.refusals import TEXT_IS_TRUE
 from osprotocol.client import Client
 from osprotocol.engine import Engine, Update, is_for
@@ -115,7 +116,8 @@ class Gateway:
         catalog.require(name)
         # If the workflow's code is not loaded in this process, use a stand-in that is built from its description.
         workflow = known_workflows().get(name) or served_workflow(catalog.describe(name))
-        return await self._start(workflow, workflow.parameters.dump_given(json_input), options)
+        with starting_for(is_unnamed=False):
+            return await self._start(workflow, workflow.parameters.dump_given(json_input), options)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
         """Start a run with encoded input. `ServerGateway` overrides this to check the permission."""

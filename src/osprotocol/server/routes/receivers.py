@@ -25,6 +25,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._foundation.ids import derived_id
 from osprotocol._services.webhooks.receivers import Receiver
+from osprotocol._starters import starting_for
 from osprotocol._tracing.error_log import describe
 from osprotocol.protocol.run import RunOptions
 from osprotocol.server.auth.permissions import Permission, allow
@@ -182,9 +183,12 @@ async def _start_run(
         label: text for label, text in labels.items() if label == "webhook" or label not in workflow.options.labels
     }
     try:
-        await state.unscoped.engine.start(
-            workflow, input_json, RunOptions(idempotency_key=idempotency_key, labels=labels)
-        )
+        with starting_for(
+            is_unnamed=False
+        ):  # No Python code of the user's makes this start, so nothing could pass `by`.
+            await state.unscoped.engine.start(
+                workflow, input_json, RunOptions(idempotency_key=idempotency_key, labels=labels)
+            )
     except e.IdempotencyConflictError:  # a repeat with another body has arrived at the same time
         return Received(runs=0)
     return Received(runs=1)

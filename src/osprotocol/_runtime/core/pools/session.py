@@ -29,6 +29,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._client.current import Target
 from osprotocol._foundation.packages import application_packages
+from osprotocol._lifecycle.state import Starters
 from osprotocol._runtime import application_logging
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.processes.django_setup import describe_django
@@ -148,7 +149,7 @@ class ProcessSession:
             number=0,
             attempt=0,
             idempotency_key="",
-            starters=(),
+            starters=Starters(),
             span=None,
             run_id="",
             labels="{}",

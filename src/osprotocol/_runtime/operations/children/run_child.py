@@ -53,8 +53,8 @@ from osprotocol._runtime.operations.matching.recorded_calls import (
     replay_outcome,
     take_reusable,
 )
+from osprotocol._runtime.operations.requests.denials import require_if_discarded_from_child
 from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
-from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.operations.steps.failed_items import item_of_child, outcome_with_item
 from osprotocol._runtime.operations.store_reads import await_read, start_large_value_read
 from osprotocol._runtime.replay.records import PreviousRun, Recorded, is_terminal_outcome
@@ -242,6 +242,7 @@ async def run_child(
 
     Raises:
         ChildFailedError: the child failed or was cancelled.
+        ApprovalRejectedError: the code discards a denied approval that the child has returned unread.
     """
     _check_depth(attempt)
     try:
@@ -252,8 +253,6 @@ async def run_child(
     _check_options(workflow)
     child = _ChildCall(attempt, branch, workflow, (args, kwargs), data)
     recorded = check_recorded(attempt, child.position, child)
-    # If the code has ignored a rejected approval, this warns or waits for an operator.
-    await settle_unread_rejections(attempt, branch, child.description, is_new=recorded is None)
 
     # Replay it: the journal has its outcome at this position.
     if recorded is not None and recorded.completed is not None:
@@ -513,9 +512,10 @@ def _result_or_raise(child: _ChildCall, stored_outcome: Any, recorded: Recorded 
     workflow, position = child.workflow, child.position
     if outcome["status"] == "completed":
         description = f"result of child run {workflow.name}"
-        return load_or_stop(
-            child.attempt, position, description, workflow.output.load, value_in(text, "result"), workflow.output
-        )
+        stored = value_in(text, "result")
+        result = load_or_stop(child.attempt, position, description, workflow.output.load, stored, workflow.output)
+        require_if_discarded_from_child(child.attempt, child.branch, outcome["runId"], stored, result)
+        return result
     error = outcome.get("error") or {}
     failure = ChildFailedError(
         outcome["runId"], workflow.name, outcome["status"], error.get("type", ""), error.get("message", ""), position

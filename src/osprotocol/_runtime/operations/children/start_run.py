@@ -18,7 +18,6 @@ from osprotocol._runtime.operations.children.run_call import RunCall, has_input
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable
 from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
-from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store.operations import Operation
 from osprotocol._store.transaction import Transaction
@@ -103,8 +102,6 @@ async def start_run(
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)
-    # If the code has ignored a rejected approval, this warns or waits for an operator.
-    await settle_unread_rejections(attempt, branch, f"the start of {workflow.name}", is_new=recorded is None)
     if recorded is not None and recorded.completed is not None:
         return call.result_of(await replay_outcome(attempt, branch, call.position, recorded.completed))
     # In a retry, an earlier attempt may have made the same call, perhaps at another position.

@@ -4,5 +4,5 @@
 - `approvals.py`, `inputs.py`: approvals; inputs, messages and calls.
 - `wait.py`: opens any request, and suspends a branch until that request closes.
 - `outcome_requests.py`, `uncertain_calls.py`: the runtime's own requests about a call that may already have happened.
-- `unread_rejections.py`: stops code that ignores a rejected approval.
+- `denials.py`: raises in code that tests or discards a denied approval.
 """

@@ -159,9 +159,7 @@ def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment
     fields = {} if event is None or event.at != request.closed_at else decode(event.value)
     is_recorded = fields.get("requestId") == request.id  # false if the request was decided between two chapters
     if request.status == "expired":
-        # A request's id ends with the number of the event that opened it.
-        _, _, opening_event = request.id.rpartition("-")
-        return Moment(request.expires_at or 0, int(opening_event), is_early=not is_recorded)
+        return Moment(request.expires_at or 0, request.opening_event, is_early=not is_recorded)
     if event is None or not is_recorded:
         # There is no event to take the number from, so use the number that the run's next event will get.
         return Moment(request.closed_at or 0, attempt.claim.last_seen_event + 1, is_early=True)

@@ -31,7 +31,6 @@ from osprotocol._values.inspection.streams import bookmark, is_single_use, sourc
 from osprotocol._values.state.snapshots import Difference as Change
 from osprotocol._values.state.snapshots import Extent, Snapshot
 from osprotocol.errors import InvalidValueError
-from osprotocol.protocol._observers import unobserved
 
 _MAX_WATCHED_PARTS = 500
 """How many objects and items `OriginalsSnapshot` compares for one step. This bounds its cost; further changes go
@@ -124,10 +123,9 @@ class OriginalsSnapshot:
     """A snapshot of the workflow's data and objects that a step receives without a copy, taken before it executes.
 
     For example, a step that appends to a list in its closure changes the workflow's own list. The comparison is a
-    heuristic that leads only to a warning. `unobserved` keeps its reads from counting as reads by the user's code.
+    heuristic that leads only to a warning.
     """
 
-    @unobserved
     def __init__(self, identity: Identity) -> None:
         # `watched` has pairs of plain data and its content as JSON. `objects` has live objects, which are not compared
         # if the search for them stopped early (`is_cut`).
@@ -176,7 +174,6 @@ class OriginalsSnapshot:
             return "none"
         return "all" if scope.holds_only_data(instance, holds_only_data_by_id, skips) else "public"
 
-    @unobserved
     def warn_of_changes(self, attempt: Attempt, branch: Branch, name: str) -> None:
         """Warn if the step `name` has changed an object of the snapshot.
 

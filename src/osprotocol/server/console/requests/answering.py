@@ -23,8 +23,9 @@ from typing import Any
 
 from markupsafe import Markup
 
+from osprotocol._legacy.rejection_requests import is_about_rejection
 from osprotocol._lifecycle.eligibility import max_approvals_of
-from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._services.accounts.open_requests import Obstacles
 from osprotocol._text.refusals import sounds_like_no
