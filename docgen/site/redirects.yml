@@ -41,7 +41,7 @@ architecture.md#avoid-a-round-trip-for-each-run: contributing.md#avoid-a-round-t
 architecture.md#is-this-the-same-call: architecture.md#replay-and-matching
 architecture.md#marks-in-stored-data: storage-format.md
 attention.md: troubleshooting.md#runs-that-need-attention
-attention.md#a-rejection-was-not-read: troubleshooting.md#a-rejection-was-not-read
+attention.md#a-rejection-was-not-read: old-data.md#runs-of-060-or-earlier
 attention.md#a-retry-may-repeat-a-step: troubleshooting.md#a-retry-may-repeat-a-step
 attention.md#a-rollback-cannot-continue: troubleshooting.md#a-rollback-cannot-continue
 attention.md#a-run-keeps-crashing-its-workers: troubleshooting.md#a-run-keeps-crashing-its-workers

@@ -475,10 +475,11 @@ class ExecutionRequestsMirror(Mirror):
             payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
             edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
                 is what they approved.
-            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
-                everyone who may answer requests.
+            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. An empty
+                list is an error. Default: everyone who may answer requests.
             required: how many people must approve. Default: 1.
-            four_eyes: True excludes the people who started, retried or forked the run.
+            four_eyes: True excludes the people who started, retried or forked the run. A start from Python
+                needs ``by=`` for that.
             not_by: names of additional people who may not vote, for example ``[first.approved_by]``.
             remind: seconds, or a timedelta, after which people who have not voted get another notification. This
                 repeats until the request closes. Default: never.
@@ -518,10 +519,11 @@ class ExecutionRequestsMirror(Mirror):
             payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
             edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
                 is what they approved.
-            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
-                everyone who may answer requests.
+            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. An empty
+                list is an error. Default: everyone who may answer requests.
             required: how many people must approve. Default: 1.
-            four_eyes: True excludes the people who started, retried or forked the run.
+            four_eyes: True excludes the people who started, retried or forked the run. A start from Python
+                needs ``by=`` for that.
             not_by: names of additional people who may not vote, for example ``[first.approved_by]``.
             remind: seconds, or a timedelta, after which people who have not voted get another notification. This
                 repeats until the request closes. Default: never.

@@ -70,11 +70,9 @@ class ContextRequests(ABC):
     ) -> Approval:
         """Request an approval and wait for the decision. A waiting run needs no process.
 
-        A rejection or an expiry does not raise an exception: check `approval.approved`, or call `approval.require()`.
-        If the code drops a rejection, or only tests it as in ``if approval:``, the run asks for attention before its
-        next step, child run, start or chapter. It only warns if it drops an expiry, or if the function that tests the
-        approval reads ``.approved``, ``.outcome`` or ``.require`` further down. To ignore the verdict on purpose,
-        assign the result: ``_ = await ctx.wait_for_approval(...)``.
+        Read `approval.approved` to handle a rejection or an expiry, or call `approval.require()`, which then cancels
+        the run. Testing the approval itself, as in ``if approval:``, or discarding it acts as `require()`. To ignore
+        the verdict on purpose, write ``_ = await ctx.wait_for_approval(...)``.
 
         An edit is validated like an input. Fields that the approver does not touch keep their exact values, and the
         question keeps its text. If `edit` is a JSON Schema, its ``format`` keywords are not checked, and a ``$ref``
@@ -93,10 +91,11 @@ class ContextRequests(ABC):
             payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
             edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
                 is what they approved. Votes count for one version: after a change, everyone votes again.
-            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
-                everyone who may answer requests.
+            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. An empty
+                list is an error. Default: everyone who may answer requests.
             required: how many people must approve. Default: 1.
-            four_eyes: True excludes the people who started, retried or forked the run.
+            four_eyes: True excludes the people who started, retried or forked the run. A start from Python
+                needs ``by=`` for that.
             not_by: names of additional people who may not vote, for example ``[first.approved_by]``.
             remind: seconds, or a timedelta, after which people who have not voted get another notification. This
                 repeats until the request closes. Default: never.
@@ -110,6 +109,7 @@ class ContextRequests(ABC):
 
         Raises:
             InvalidValueError: the payload cannot be converted to JSON, or does not fit `edit`.
+            ApprovalRejectedError: the approval is denied, and the code discards it.
         """
 
     @overload
@@ -170,8 +170,10 @@ class ContextRequests(ABC):
             prompt: the question.
             type: the type of the value: a class such as ``int`` or ``list[int]``, or a `TypeAdapter` for other types.
                 Default: ``str``.
-            approvers: names of the people who may answer, or of groups. Default: everyone who may answer requests.
-            four_eyes: True excludes the people who started, retried or forked the run.
+            approvers: names of the people who may answer, or of groups. An empty list is an error. Default: everyone
+                who may answer requests.
+            four_eyes: True excludes the people who started, retried or forked the run. A start from Python
+                needs ``by=`` for that.
             not_by: names of additional people who may not answer, for example ``[first.approved_by]``.
             remind: seconds, or a timedelta, after which people who have not answered get another notification. This
                 repeats until the request closes. Default: never.

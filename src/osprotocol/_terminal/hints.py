@@ -41,8 +41,7 @@ def _answers_to(request: Request) -> tuple[str, str | None]:
         by = " --by NAME" if request.approvers else ""
         other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
         return f"approve {request.id}{by}", f"True; for False: reject {request.id}{by}{other}"
-    # The next two are attention requests: about a rejected approval whose verdict the code never read, and about the
-    # undo of a saga.
+    # The next two are attention requests: one of 0.6.0 about a denied approval, and one about the undo of a saga.
     if is_about_rejection(request.kind, request.payload):
         return f"cancel {request.run_id}", f"to continue anyway: respond {request.id} retry"
     if is_about_undo(request.kind, request.payload):

@@ -77,7 +77,7 @@ async def run_graph(
         at_most_once: the names of steps, such as ``pay`` or ``SUBGRAPH.pay``. After a crash in one of them, a person
             decides whether it runs again.
         approvers: names of the people or groups who may answer its interrupts and breakpoints, and an `Ask` that names
-            none. Default: everyone who may answer requests.
+            none. An empty list is an error. Default: everyone who may answer requests.
         timeout: seconds, or a timedelta, until each of these requests expires. An expired approval counts as rejected.
             Default: never.
         stream: True sends the models' text as parts. ``"events"`` also sends tool calls and their results.

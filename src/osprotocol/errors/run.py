@@ -351,7 +351,7 @@ class BudgetExceededError(RunError):
 
 
 class ApprovalRejectedError(RunError):
-    """`approval.require()` was called on a rejected or expired approval. If not caught, it cancels the run."""
+    """A rejected or expired approval was required, tested or discarded. If not caught, it cancels the run."""
 
     code = "approval-rejected"
 

@@ -261,7 +261,7 @@ class Request(Wire):
 
 
 class Approval[T = Any](Wire):
-    """The result of an approval request. It is always true, so test `approved`, or call `require`.
+    """The result of an approval request. Read `approved`, or call `require`. A truth test acts as `require`.
 
     Attributes:
         approved: whether it was approved.
