@@ -484,7 +484,7 @@ async def deploy(burst):
 
 
 @scenario("code.unread_verdict")
-async def unread_rejection(burst):
+async def discarded_denial(burst):
     async def careless(ctx: Context, number: int) -> None:
         await ctx.wait_for_approval("Go on?")
         await ctx.step(echo, number)
@@ -493,7 +493,7 @@ async def unread_rejection(burst):
     await burst.open()
     runs = await burst.start(flow)
     await burst.each(lambda run: run.reject(), runs)
-    await burst.finish(runs, "completed")
+    await burst.finish(runs, "cancelled")
 
 
 @scenario("event.outage")

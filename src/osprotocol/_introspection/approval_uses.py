@@ -24,6 +24,8 @@ _WHO_AND_WHEN = frozenset(("approved_by", "people", "run_id", "timestamp"))
 _LOGGERS = frozenset(("log", "print", "debug", "info", "warning", "error"))
 _READERS_OF_ALL_VARIABLES = frozenset(("locals", "vars", "eval", "exec"))
 _BLIND_CONSUMERS = frozenset(("POP_TOP", "POP_JUMP_IF_NONE", "POP_JUMP_IF_NOT_NONE", "IS_OP"))
+_CONTINUING_IN_A_HANDLER = frozenset(("GET_ANEXT", "RAISE_VARARGS"))
+"""After these, a value on the stack may live on in a handler, where it is not followed. So ends an ``async for``."""
 _MAX_NESTING = 8
 
 
@@ -57,15 +59,21 @@ def use_of_result(frame: FrameType, path: Path) -> frozenset[Path] | None:
 @lru_cache(maxsize=256)
 def _use_from(code: CodeType, end_of_await: int, path: Path) -> frozenset[Path] | None:
     operations = operations_of(code)
-    at = consumer = next(at for at, operation in enumerate(operations) if operation.offset > end_of_await)
-    while operations[consumer].name == "JUMP_FORWARD":  # one arm of a conditional expression
-        [consumer] = operations[consumer].following
-    if operations[consumer].name.startswith("STORE") and operations[consumer].argument == "_":
+    span = next(operation.span for operation in operations if operation.offset == end_of_await)
+    # The compiler copies a `finally` block for each way of entering it. Any of the copies may read the verdict.
+    starts = [at + 1 for at, end in enumerate(operations) if end.name == "END_SEND" and end.span == span]
+    if any(_is_plain_underscore(operations, at) for at in starts):
         return None
     try:
-        return _Flow(code).returned_from(_Held(at, 0, path))
+        return _Flow(code).returned_from({_Held(at, 0, path) for at in starts})
     except _MayRead:
         return None
+
+
+def _is_plain_underscore(operations: Sequence[Operation], at: int) -> bool:
+    while operations[at].name == "JUMP_FORWARD":  # one arm of a conditional expression
+        [at] = operations[at].following
+    return operations[at].name.startswith("STORE") and operations[at].argument == "_"
 
 
 class _Flow:
@@ -76,8 +84,8 @@ class _Flow:
         self._operations = operations_of(code)
         self._returned: set[Path] = set()
 
-    def returned_from(self, start: _Held) -> frozenset[Path]:
-        pending, seen = [start], {start}
+    def returned_from(self, starts: set[_Held]) -> frozenset[Path]:
+        pending, seen = list(starts), set(starts)
         while pending:
             held = pending.pop()
             if len(held.path) > _MAX_NESTING:
@@ -108,6 +116,8 @@ class _Flow:
 
     def _on_stack(self, at: int, depth: int, path: Path) -> Iterator[_Held]:
         operation = self._operations[at]
+        if operation.name in _CONTINUING_IN_A_HANDLER:
+            raise _MayRead
         if operation.name == "SWAP":
             other = operation.argument - 1
             yield from _after(operation, {0: other, other: 0}.get(depth, depth), path)
@@ -172,7 +182,7 @@ class _Flow:
         if variable in self._code.co_freevars:  # an outer function has the variable
             raise _MayRead
         for inner in codes_in(self._code):
-            if variable in inner.co_freevars and _Flow(inner).returned_from(_Held(0, variable, path)):
+            if variable in inner.co_freevars and _Flow(inner).returned_from({_Held(0, variable, path)}):
                 raise _MayRead
 
     def _is_blind_attribute(self, operation: Operation) -> bool:

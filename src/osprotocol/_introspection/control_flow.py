@@ -44,9 +44,11 @@ class Operation(NamedTuple):
 
     @property
     def pops(self) -> int:
-        """How many values the operation takes from the stack. In doubt, the number is too high."""
+        """How many values the operation takes from the stack. For a rare one, the number may be too high."""
         if self.name.startswith(_ONLY_PUSHING) and not self.name.startswith(_LOADING_FROM_AN_OBJECT):
             return 0
+        if self.name.startswith("BUILD_"):
+            return 1 - self.stack_effect
         return -self.stack_effect if self.name.startswith(_ONLY_POPPING) else max(1, 1 - self.stack_effect)
 
 

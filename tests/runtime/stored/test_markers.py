@@ -14,6 +14,8 @@ MARKERS = {
     "osprotocol draws": m.CountedGeneratedValues(),
     "osprotocol unread": m.UnreadAnswer(),
     "osprotocol rejection": m.QuestionedRejection(),
+    "osprotocol denied": m.RaisedDenial(),
+    "osprotocol returns 7k@2027-01-01T00:00:00+00:00": m.UnreadDenial("7k@2027-01-01T00:00:00+00:00"),
     "osprotocol first step": m.FirstStep(),
     "osprotocol checkpoints import orders": m.SavesCheckpoints("import orders"),
     "osprotocol declined fee": m.DeclinedPatch("fee"),
