@@ -18,7 +18,7 @@ _OFTEN = (
 )
 _RARE = (
     *("undo overdue: retry", "undo overdue: skip", "undo running: retry", "undo running: skip"),
-    *("an operator continued after a rejection", "an operator cancelled after a rejection"),
+    *("a denial rolled a saga back", "careful code went on after a denial"),
     *("a retry tried the work whose failure it had replayed", "a rollback finished after its bug was fixed"),
 )
 

@@ -10,7 +10,7 @@ from tests.lab.sim.crossings.story import Crossing
 from tests.lab.simulation import play
 
 _MARKS_BY_MISHAP = {
-    "code.unread_verdict": ("an operator continued after a rejection", "an operator cancelled after a rejection"),
+    "code.approval_uses": ("a denial cancelled its run", "careful code went on after a denial"),
     "event.outage": ("a retry tried the work whose failure it had replayed",),
     "event.slow_work": ("undo running: closed by itself",),
     "event.fix": ("a rollback finished after its bug was fixed",),

@@ -4,6 +4,7 @@ from tests.lab.bugs.shape import Bug, Cases, Node
 
 _CROSSINGS = Cases("simulation", 99, 300)
 """One less than a block, which would go on until all pairs have met."""
+_DENIALS = Node("tests/lab/test_denials.py::test_the_rules_hold_for_every_use_of_an_approval")
 
 BUGS = (
     Bug(
@@ -62,13 +63,58 @@ BUGS = (
         r"made payment \d+ on \d+ approvals",
     ),
     Bug(
-        "an unread rejection only warns",
-        "the manager rejects the order, and it is shipped",
-        "_runtime/operations/requests/unread_rejections.py",
-        "while is_new and _undecided(attempt, unread):",
-        "while False:",
-        Cases("sagas", 20),
-        r"and no operator has answered",
+        "a denial is true",
+        "the manager rejects the order, and `if approval:` ships it",
+        "protocol/request.py",
+        "            (on_tested_denial.get() or type(self).require)(self)\n",
+        "            pass\n",
+        _DENIALS,
+        r"followed a denial: \S+ \(\w*test\w*\)",
+    ),
+    Bug(
+        "a discarded denial is not checked",
+        "the manager rejects the order, and the line after the `await` ships it",
+        "_runtime/operations/requests/approvals.py",
+        "        require_if_discarded(attempt, branch, approval)\n",
+        "        pass\n",
+        _DENIALS,
+        r"followed a denial",
+    ),
+    Bug(
+        "the denial that a child run returns is not checked",
+        "the child run asks, its parent discards the rejection, and the order is shipped",
+        "_runtime/operations/children/run_child.py",
+        'require_if_discarded_from_child(child.attempt, child.branch, outcome["runId"], stored, result)',
+        "pass",
+        _DENIALS,
+        r"followed a denial: \S+ \(\w*child_discarded\)",
+    ),
+    Bug(
+        "a group that collects errors swallows a discarded denial",
+        "a gather with return_exceptions turns the rejection into a result that nobody reads, and the order is shipped",
+        "_runtime/operations/requests/denials.py",
+        "        unread.collector.raise_at_end(error)\n",
+        "        raise error\n",
+        _DENIALS,
+        r"followed a denial: \S+ \(collected_discarded\)",
+    ),
+    Bug(
+        "a parent is stopped for a denial that its child run has read",
+        "the child run handles the rejection, and its parent is cancelled all the same",
+        "_runtime/operations/requests/denials.py",
+        "if is_known or attempt.journal.read(_is_unread_in, reader, run_id, denial):",
+        "if True:",
+        _DENIALS,
+        r"cancelled without a careless denial, after \['child_has_read'\]",
+    ),
+    Bug(
+        "a retry drops the votes on an open approval",
+        "a reminder email fails, and the people who have approved must vote again",
+        "_lifecycle/open_request.py",
+        "    if command.interrupted is not None:\n",
+        "    if False:\n",
+        _DENIALS,
+        r"was open with the votes of",
     ),
     Bug(
         "a retry ends with a failure that it has only replayed",

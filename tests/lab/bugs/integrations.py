@@ -84,7 +84,7 @@ BUGS = (
         "a start over HTTP does not inherit the starters",
         "despite four_eyes, a person approves a payment that their own run has started",
         "_http/engine.py",
-        "        if not inherited:\n",
+        "        if inherited is None or not inherited.names:\n",
         "        if True:\n",
         Node(
             "tests/conformance/test_http.py::test_the_engine_over_http_keeps_the_sentence"

@@ -329,7 +329,8 @@ async def _retry_many(office: Office) -> None:
 
 async def _start_many(office: Office) -> None:
     inputs = [argument_of(draw_work(office.draw, "step")) for _ in range(3)]
-    for run_id in await office.client.start_many(office.client.workflow(office.chance.choice(rules.TASKS)), inputs):
+    task = office.client.workflow(office.chance.choice(rules.TASKS)).with_options(**office.starter)
+    for run_id in await office.client.start_many(task, inputs):
         office.ledger.note(run_id, "client.start_many")
 
 

@@ -8,6 +8,7 @@
 | limit of a step or task | `limited_steps.py` | a try of the step begins |
 | checkpoint | `imports.py`, `long_imports.py` | a try of an import begins |
 | operation of `ctx`, and its options | `operations.py`, `blocks.py` | the run's code calls it |
+| use of an approval | `uses.py`, `orders.py` | the run's code reaches it |
 | action | `actions.py`, `office.py` | the engine has accepted it for the run |
 | event | `story.py` | it strikes the run's worker or database before the run's end |
 """
@@ -20,9 +21,10 @@ from tests.lab.sim.crossings.imports import IDLE_STEP, IDLE_TASK, SAVES
 from tests.lab.sim.crossings.limited_steps import CHANGE, CROWD, OF_STEP, OF_TASK, PAUSE
 from tests.lab.sim.crossings.long_imports import LONG_IMPORT
 from tests.lab.sim.crossings.office import SLOW_WORK
-from tests.lab.sim.crossings.operations import FINALLY, KINDS, UNREAD
+from tests.lab.sim.crossings.operations import FINALLY, KINDS
 from tests.lab.sim.crossings.options import OPTIONS
 from tests.lab.sim.crossings.release import BUSY_LOOP, HOOKS, IN_STEPS, WATCHFUL
+from tests.lab.sim.crossings.uses import APPROVAL_USES
 
 _ALWAYS = ("client.start", "ctx.step")
 _EVENTS = ("event.deploy", "event.clean_stop", "event.kill", "event.failed_commits", "client.evict", BUSY_LOOP)
@@ -54,7 +56,7 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     "event.rollback": ("event.deploy",),
     WATCHFUL: (),
     FINALLY: (),
-    UNREAD: ("ctx.wait_for_approval",),
+    APPROVAL_USES: ("ctx.wait_for_approval",),
     SLOW_WORK: (WATCHFUL,),  # only then do threads take virtual time
     "event.fix": (),
     OF_STEP: (),
@@ -68,7 +70,7 @@ _NEEDS: dict[str, tuple[str, ...]] = {
 """Each feature, with those of which it needs one in order to happen."""
 FEATURES = (*_NEEDS, SAGA)
 """Every pair of them can meet: options that exclude each other do so only within one step or operation."""
-MISHAPS = (UNREAD, "event.outage", SLOW_WORK, "event.fix", "event.cancel_at_end")
+MISHAPS = (APPROVAL_USES, "event.outage", SLOW_WORK, "event.fix", "event.cancel_at_end")
 """A world draws these last, so that it is otherwise the same with and without them."""
 STEP_LIMITS = (OF_STEP, OF_TASK, PAUSE, CROWD, CHANGE)
 """It draws these later still."""

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._store.interface import CommitBatch
-from tests.lab.sim.crossings import limited_steps, rules, undos
+from tests.lab.sim.crossings import denials, limited_steps, rules, undos
 from tests.lab.sim.crossings.checkpoints import Warehouse
 from tests.lab.sim.crossings.pairs import Meetings
 from tests.lab.sim.crossings.runs import Books, Run, follow
@@ -90,7 +90,7 @@ class Ledger(Watcher):
         if label.startswith("pay "):
             self.books.payments[label].add(key)
             self.report(rules.unapproved_payment(self, run, label))
-        self.report(rules.unanswered_rejection(self, run, label))
+        self.report(denials.wrong_effect(self, run, label))
         if not node.was_evicted:  # it may not know yet that it has lost its runs
             self.report(rules.begun_while_held(self, node, run, label), rules.repeated(run, label, once=once))
             self.report(
@@ -142,7 +142,7 @@ class Ledger(Watcher):
                     asked.reason = asked.payload["reason"]
                     self.world.mark(f"attention: {asked.reason}")
                 self.report(rules.wrong_event(self, run, event, data, asked), undos.wrong_event(self, run, event))
-                self.report(undos.wrong_end(self, run, event))
+                self.report(undos.wrong_end(self, run, event), denials.wrong_event(self, run, event, data, asked))
                 self.report(limited_steps.cut_off_while_queued(self, run, event, data, asked))
                 limited_steps.follow_queue(self, run, event, data)
                 undos.enter_event(self, run, event, data, asked)

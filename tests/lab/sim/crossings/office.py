@@ -12,6 +12,7 @@ from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import Draw
 from tests.lab.sim.crossings.release import Code
 from tests.lab.sim.crossings.runs import Asked, Run
+from tests.lab.sim.crossings.uses import SHIP
 from tests.lab.sim.node import Node
 
 T = TypeVar("T")
@@ -41,9 +42,14 @@ class Office:
         self.ledger.touched.add(run.family)
         return await self.client.get(run.id)
 
+    @property
+    def starter(self) -> dict[str, Any]:
+        """The options that name who starts a run, in a world where a request with `four_eyes` may need that."""
+        return {"by": "sam"} if any(feature.endswith(".four_eyes") for feature in self.draw.features) else {}
+
     async def start(self, name: str, work: Any, options: dict[str, Any], features: list[str]) -> Run:
         """Start a run of a workflow or task."""
-        given = dict(options)
+        given = self.starter | options
         self.code.tenant = self.chance.choice("aab")
         execution = await self.client.start(
             self.client.workflow(name).with_options(given.pop("options", None), **given), work
@@ -118,13 +124,9 @@ class Office:
             people += ("cleo",)  # a person and their delegate have only one vote
         voted = {one.by for one in request.responses}
         by = self.chance.choice([one for one in people if one not in voted] or ["cleo"])
-        if asked.prompt.startswith("ship ") and self.chance.random() < 0.7:
+        if asked.prompt.startswith(SHIP) and self.chance.random() < 0.7:
             await execution.reject("no", request_id=asked.id, by=by)
             return "run.reject"
-        if asked.reason == "rejection" and not asked.run.is_cancelling and self.chance.random() < 0.3:
-            await execution.cancel("the rejection stands", by=by)
-            self.world.mark("an operator cancelled after a rejection")
-            return "run.cancel"
         # Only the old release could continue an interrupted step whose argument has changed, or after its bug's error.
         needs_old_code = "greeting_ms" in str(asked.run.inputs[-1]) or asked.run.sagas.must_fail
         if asked.reason == "mismatch" and "accept" not in asked.prompt and needs_old_code:

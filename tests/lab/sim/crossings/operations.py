@@ -14,6 +14,7 @@ from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import OPTIONS, Draw
 from tests.lab.sim.crossings.rules import FIXED, OUTAGE, TASKS
 from tests.lab.sim.crossings.runs import Run, Sagas
+from tests.lab.sim.crossings.uses import APPROVAL_USES, USES, Order
 
 Work = dict[str, Any]
 """One operation as JSON: its `kind`, a unique `label`, its `options`, the `features` that it uses, and more."""
@@ -32,8 +33,6 @@ _NESTING = ("gather", "first", "host", "run")
 KINDS = (*_IMMEDIATE, *_WAITS, *_NESTING, "step", "map", "start", "continue_with")
 FINALLY = "code.finally"
 """Some operations are in a `try` whose `finally` has a step."""
-UNREAD = "code.unread_verdict"
-"""The code drops some approvals, or only tests their truth."""
 _STEPS = ("retried", "once", "thread")
 _MAPPED = (*_STEPS, *TASKS, *3 * ["slow_thread"])
 
@@ -51,8 +50,8 @@ def draw_programs(draw: Draw, count: int) -> list[list[Work]]:
     draw.chance.shuffle(deck)
     for work in deck if FINALLY in draw.features else ():
         _draw_finally(draw, work)
-    for work in deck if UNREAD in draw.features else ():
-        _draw_unread(draw, work)
+    for work in deck if APPROVAL_USES in draw.features else ():
+        _draw_uses(draw, work)
     deck.sort(key=lambda work: work["kind"] not in _IMMEDIATE)  # so that they are replayed
     return [deck[number::count] for number in range(count)]
 
@@ -65,14 +64,19 @@ def _draw_finally(draw: Draw, work: Work) -> None:
         _draw_finally(draw, inner)
 
 
-def _draw_unread(draw: Draw, work: Work) -> None:
-    """Make most approvals in an operation ones whose verdict is not read, and choose the effect that follows each."""
+def _draw_uses(draw: Draw, work: Work) -> None:
+    """Give most approvals in an operation one of the `USES`."""
     if work["kind"] == "wait_for_approval" and draw.chance.random() < 0.7:
-        work["kind"] = draw.chance.choice(("drop_approval", "test_approval"))
-        work["effect"] = draw.chance.choice(("step", "step", "run", "start"))
-        work["features"].append(UNREAD)
+        draw_use(draw, work)
     for inner in work.get("inner", ()):
-        _draw_unread(draw, inner)
+        _draw_uses(draw, inner)
+
+
+def draw_use(draw: Draw, work: Work) -> None:
+    """Choose how the code uses an approval, and the effect that needs it."""
+    work["kind"], work["use"] = "use_approval", draw.chance.choice([*USES])
+    work["effect"] = draw.chance.choice(("step", "step", "run", "start"))
+    work["features"].append(APPROVAL_USES)
 
 
 def draw_work(draw: Draw, kind: str, depth: int = 0, *, finishes: bool = False) -> Work:
@@ -322,22 +326,12 @@ class Chapter:
     async def _sign(self, work: Work) -> None:
         (await self._ctx.wait_for_approval(f"pay {work['label']}", **request_options(work["options"]))).require()
 
-    async def _drop_approval(self, work: Work) -> None:
-        await self._ctx.wait_for_approval(f"ship {work['label']} (dropped)", **request_options(work["options"]))
-        await self._ship(work)
-
-    async def _test_approval(self, work: Work) -> None:
-        if await self._ctx.wait_for_approval(f"ship {work['label']} (tested)", **request_options(work["options"])):
-            await self._ship(work)
-
-    async def _ship(self, work: Work) -> None:
-        label = f"ship {work['label']}"
-        if work["effect"] == "step":
-            await self._effect(label)
-            return
-        program = [{"kind": "log", "label": label, "features": [], "is_free": True}]
+    async def _use_approval(self, work: Work) -> None:
         with suppress(ChildFailedError):
-            await getattr(self._ctx, work["effect"])(self._workflows["sim.part"], program)
+            await USES[work["use"]](self.order_of(work))
+
+    def order_of(self, work: Work) -> Order:
+        return Order(self._ctx, work, request_options(work["options"]), self._workflows, self._effect)
 
     async def _wait_for_input(self, work: Work) -> None:
         await self._ctx.wait_for_input(f"count {work['label']}", int, **request_options(work["options"]))

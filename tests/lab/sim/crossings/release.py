@@ -6,7 +6,18 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
-from osprotocol import Context, CurrentStep, Workflow, around_step, current_step, on_start, step, task, workflow
+from osprotocol import (
+    Approval,
+    Context,
+    CurrentStep,
+    Workflow,
+    around_step,
+    current_step,
+    on_start,
+    step,
+    task,
+    workflow,
+)
 from osprotocol.errors import TerminalError
 from tests.lab.sim.crossings.imports import SAVES, Importer, draw_long_steps
 from tests.lab.sim.crossings.ledger import Ledger
@@ -14,6 +25,7 @@ from tests.lab.sim.crossings.limited_steps import OF_STEP, OF_TASK, PAUSE, draw_
 from tests.lab.sim.crossings.operations import Chapter, Work
 from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS, Draw
 from tests.lab.sim.crossings.rules import DECLINED, FIXED, OUTAGE, STOPPED, TASKS
+from tests.lab.sim.crossings.uses import APPROVAL_USES, SIGNER
 from tests.lab.sim.node import Node
 from tests.lab.sim.step_limits import Call, Quota
 from tests.lab.sim.threads import SteppedThread
@@ -69,6 +81,8 @@ class Code:
             self._draw_definition(name, "task", without)
         for name in (*ROOTS, "sim.part"):
             self._draw_definition(name, "workflow")
+        if APPROVAL_USES in draw.features:
+            self._draw_definition(SIGNER, "workflow")
         if "hook.on_start" in draw.features:
             on_start(lambda started: {"tenant": self.tenant})
         if "hook.around_step" in draw.features:
@@ -104,7 +118,7 @@ class Code:
                     function = self._function(options, [], is_async=name == TASKS[0])
                     found[name] = task(name=name, step_limit=limits.get(name), **given)(function)
                 else:
-                    found[name] = workflow(name=name, **given)(self._body(number))
+                    found[name] = workflow(name=name, **given)((self._signer if name == SIGNER else self._body)(number))
                 # As the digest of an edited source file.
                 found[name].code = found[name]._source_version = str(number + 1)
         return self._releases[number]
@@ -118,6 +132,13 @@ class Code:
         async def body(ctx: Context, work: Any = None, items: Any = None, chapter: int = 0) -> Any:
             steps, workflows = self._steps_by_release[number], self._releases[number]
             await Chapter(ctx, self._ledger, steps, workflows, items, chapter).run(work or [], number)
+
+        return body
+
+    def _signer(self, number: int) -> Any:
+        async def body(ctx: Context, work: Any, helper: str) -> Approval:
+            steps, workflows = self._steps_by_release[number], self._releases[number]
+            return await getattr(Chapter(ctx, self._ledger, steps, workflows, None, 0).order_of(work), helper)()
 
         return body
 

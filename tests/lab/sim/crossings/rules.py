@@ -59,8 +59,6 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             return _untried_work(run, data.get("error", data))
         case "run.offered" if run.is_under_way:
             ledger.world.mark("a retry tried the work whose failure it had replayed")
-        case "run.started" if run.source is None and (starter := run.parent or run.started_in) is not None:
-            return unanswered_rejection(ledger, starter, _first_label(data["work"]))
         case "run.mismatched" if data["recorded"] == "a step that may have begun":
             if run.workflow in TASKS or all(one.lost_codes <= {run.code} for one in run.lineage):
                 return f"{run} stopped at {data['key']} for a lost claim, but is a task or has lost none of other code"
@@ -75,9 +73,8 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         case "step.failed" | "step.retrying":
             return _false_timeout(ledger, run, event, data.get("error", data))
         case "request.opened" if asked is not None:
-            return _needless_question(ledger, asked) or _unnamed_rejection(ledger, asked) or _needless_stop(asked)
+            return _needless_question(ledger, asked) or _unnamed_rejection(ledger, asked)
         case "request.completed" if asked is not None and asked.kind == "approval" and data["approved"]:
-            asked.is_granted = True
             ledger.books.approvals[asked.prompt].add(asked.id)
             return _wrong_approval_by_timeout(ledger, asked) if asked.outcome == "expired" else None
     return None
@@ -140,49 +137,6 @@ def repeated_decline(run: Run, label: str, position: str) -> str | None:
     is_answered = any(asked.position == position or asked.payload.get("step") == label for asked in answered)
     if label in run.declined and not is_answered:
         return f"effect {label} of {run} began again after its terminal failure"
-    return None
-
-
-# ------------------------------------------------------------------ an unread rejection has no effect
-
-
-def _first_label(work: Any) -> str:
-    return str((work[0] if isinstance(work, list) else work)["label"])
-
-
-def _stops_its_run(asked: Asked) -> bool:
-    """Return whether the code goes on as if this were approved. One that it drops may expire."""
-    is_refused = asked.outcome == "rejected" or (asked.outcome == "expired" and asked.prompt.endswith("(tested)"))
-    return asked.prompt.startswith("ship ") and is_refused and not asked.is_granted
-
-
-def _may_have_reached(run: Run, asked: Asked) -> bool:
-    """Return whether the code of a run may have a verdict. It can act on one before the delivery is committed."""
-    return asked.is_delivered or (asked.run is run and asked.outcome in ("approved", "rejected"))
-
-
-def unanswered_rejection(ledger: Ledger, run: Run, label: str) -> str | None:
-    """The step, child run or start after an unread rejection begins only when an operator has said to continue."""
-    if not label.startswith("ship "):
-        return None
-    requests = [asked for earlier in reversed(run.lineage) for asked in earlier.requests.values()]
-    approval = [asked for asked in requests if asked.prompt.startswith(label) and _may_have_reached(run, asked)][-1]
-    if not _stops_its_run(approval):
-        return None
-    for asked in requests[requests.index(approval) :]:
-        is_about_it = asked.reason == "rejection" and (
-            asked.payload["key"] == approval.position or "more." in asked.prompt
-        )
-        if is_about_it and asked.outcome == "answered":
-            ledger.world.mark("an operator continued after a rejection")
-            return None
-    return f"effect {label} of {run} followed the {approval.outcome} {approval.id}, and no operator has answered"
-
-
-def _needless_stop(asked: Asked) -> str | None:
-    requests = (other for earlier in asked.run.lineage for other in earlier.requests.values())
-    if asked.reason == "rejection" and not any(map(_stops_its_run, requests)):
-        return f"{asked.run} asks about an unread rejection, and has none"
     return None
 
 

@@ -10,7 +10,11 @@ from osprotocol._lifecycle.state import Event, RunState
 
 @dataclass(eq=False)
 class Asked:
-    """A request, or a wait for a message or a call."""
+    """A request, or a wait for a message or a call.
+
+    Attributes:
+        voters: who has voted on the current payload of an approval without deciding it.
+    """
 
     id: str
     run: Run
@@ -22,7 +26,8 @@ class Asked:
     outcome: str | None = None
     closed_by: str | None = None
     is_delivered: bool = False
-    is_granted: bool = False
+    is_denied: bool = False
+    voters: list[str] = field(default_factory=list)
     payload: Any = None
 
     @property
@@ -287,7 +292,11 @@ def _follow_request(run: Run, event: Event, data: Any, now_us: int) -> Asked | N
     if event.type == "request.closed":
         asked.outcome, asked.closed_by = data["outcome"], data.get("by")
     elif event.type == "request.reopened":
-        asked.outcome = None
+        asked.outcome, asked.voters = None, []
+    elif event.type == "request.changed":
+        asked.voters = []
+    elif event.type == "request.voted":
+        asked.voters.append(data["by"])
     elif event.type == "request.reused":
         asked.position = event.position
         run.requests[name] = run.requests.pop(name)

@@ -20,7 +20,9 @@ from tests.lab.sim.crossings.long_imports import LONG_IMPORT, LongImports
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
 from tests.lab.sim.crossings.options import CALLBACKS, QUEUES, Draw
+from tests.lab.sim.crossings.orders import Orders
 from tests.lab.sim.crossings.release import ROOTS, WATCHFUL, Code
+from tests.lab.sim.crossings.uses import APPROVAL_USES
 from tests.lab.sim.disk import the_disk
 from tests.lab.sim.node import Node
 from tests.lab.sim.step_limits import declaring
@@ -176,6 +178,8 @@ class Crossing:
         for feature, job in {**ACTIONS, **events}.items():
             if feature in self._draw.features:
                 self._jobs.append(partial(self._try, feature, job))
+        if APPROVAL_USES in self._draw.features:
+            self._jobs.append(lambda office: Orders(office, self._stop).provoke())
 
     async def _try(self, feature: str, job: _Job, office: Office) -> None:
         """Do something after a while, and again if it did not come about."""
