@@ -80,7 +80,7 @@ async def _ask(
         config = ApprovalConfig(
             timeout_ms=timeout_ms,
             auto_approve_on_timeout=auto,
-            approvers=approvers,
+            approvers=approvers or None,
             required_approvals=required,
             reject_threshold=threshold,
         )

@@ -68,7 +68,7 @@ BUGS = (
         "protocol/request.py",
         "            (on_tested_denial.get() or type(self).require)(self)\n",
         "            pass\n",
-        _DENIALS,
+        _CROSSINGS,
         r"followed a denial: \S+ \(\w*test\w*\)",
     ),
     Bug(
@@ -77,7 +77,7 @@ BUGS = (
         "_runtime/operations/requests/approvals.py",
         "        require_if_discarded(attempt, branch, approval)\n",
         "        pass\n",
-        _DENIALS,
+        _CROSSINGS,
         r"followed a denial",
     ),
     Bug(
@@ -86,7 +86,7 @@ BUGS = (
         "_runtime/operations/children/run_child.py",
         'require_if_discarded_from_child(child.attempt, child.branch, outcome["runId"], stored, result)',
         "pass",
-        _DENIALS,
+        _CROSSINGS,
         r"followed a denial: \S+ \(\w*child_discarded\)",
     ),
     Bug(

@@ -174,7 +174,7 @@ async def _one(ctx: Context, op: Op) -> Any:
         return "slept"
     if kind == "ask":
         quorum, approvers, timeout_ms = told
-        config = ApprovalConfig(approvers=tuple(approvers), required_approvals=quorum, timeout_ms=timeout_ms)
+        config = ApprovalConfig(approvers=tuple(approvers) or None, required_approvals=quorum, timeout_ms=timeout_ms)
         approval = await ctx.wait_for_approval("May it?", config=config, payload={"op": op})
         return approval.outcome
     if kind == "input":
