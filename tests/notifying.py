@@ -69,7 +69,7 @@ class Office:
 
     async def ask(self, *approvers: str, by: str | None = None, prompt: str = "Pay?", **options: Any) -> Execution[str]:
         """A run that waits for an approval; `by` started it."""
-        given = {"approvers": list(approvers), **options}
+        given = {"approvers": list(approvers) or None, **options}
         if by is None:
             run = await asking.start(given, prompt)
         else:

@@ -30,11 +30,11 @@ def inherited_starters() -> Starters | None:
     return (running_code.context if isinstance(running_code, OwnCode) else running_code)._starters
 
 
-def is_starter_unnamed(options: RunOptions) -> bool:
-    """Return whether a start that the current code makes with these options has an unnamed starter."""
+def is_starter_unnamed(options: RunOptions, signed_in: str | None = None) -> bool:
+    """Return whether a start with these options has an unnamed starter. `signed_in` is the user of a server."""
     if (given := given_unnamed.get()) is not None:
         return given
-    if options.by is not None:
+    if options.by is not None or signed_in is not None:
         return False
     inherited = inherited_starters()
     return inherited is None or inherited.is_unnamed

@@ -12,7 +12,7 @@ async def doubled(ctx: Context, number: int) -> int:
 
 @workflow(name="blocking.asking")
 async def asking(ctx: Context) -> str | None:
-    return (await ctx.wait_for_approval("Pay?")).approved_by
+    return (await ctx.wait_for_approval("Pay?")).responses[-1].by
 
 
 @workflow(name="blocking.sleeping")

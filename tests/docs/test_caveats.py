@@ -130,28 +130,6 @@ def test_a_patched_call_gets_a_new_key_in_a_retry(osp, edit):
     assert len(set(keys)) == 2
 
 
-def test_a_retry_drops_the_votes_on_an_undecided_request(osp):
-    failures = [ConnectionError()]
-
-    def reserve() -> None:
-        if failures:
-            raise failures.pop()
-
-    async def reserve_later(ctx: Context) -> None:
-        await ctx.sleep(60)
-        await ctx.step(reserve)
-
-    @workflow(name="caveats.order")
-    async def order(ctx: Context) -> None:
-        await ctx.gather(ctx.wait_for_approval("Pay?", required=2), reserve_later(ctx))
-
-    run = osp.start(order)
-    run.approve(by="ann")
-    osp.clock.advance(60)
-    [request] = run.retry().requests
-    assert not request.responses
-
-
 def test_the_log_has_the_lines_of_a_thread_pool_only_with_a_copied_context(osp):
     @task(name="caveats.pool")
     def in_pool() -> None:

@@ -9,7 +9,7 @@ from osprotocol._runtime.adapters import InterruptAnswer
 @workflow(name="interrupt-pay")
 async def pay(ctx: Context, approver: str = "", is_boolean: bool = False) -> str:
     form = InterruptAnswer(bool if is_boolean else Any)
-    return f"got {await ctx.wait_for_input('Pay?', form, approvers=[approver] if approver else [], timeout=3600)!r}"
+    return f"got {await ctx.wait_for_input('Pay?', form, approvers=[approver] if approver else None, timeout=3600)!r}"
 
 
 @workflow(name="interrupt-child")

@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import Request
 from osprotocol._client.responder import Responder
-from osprotocol.errors import NoClientError
+from osprotocol.errors import ApprovalRejectedError, NoClientError
 from osprotocol.protocol.request import Approval
 
 
@@ -48,6 +48,12 @@ async def test_a_request_that_no_client_read_takes_no_answer() -> None:
         await pickle.loads(pickle.dumps(bound())).approve()
 
 
-@pytest.mark.parametrize("outcome", ["approved", "rejected", "expired"])
-def test_an_approval_is_true_and_emits_no_warning(outcome):
-    assert Approval(approved=outcome == "approved", outcome=outcome, timestamp=datetime.now(UTC))
+@pytest.mark.parametrize("outcome", ["approved", "expired"])
+def test_a_granted_approval_is_true(outcome):
+    assert Approval(approved=True, outcome=outcome, timestamp=datetime.now(UTC))
+
+
+@pytest.mark.parametrize("outcome", ["rejected", "expired"])
+def test_a_truth_test_of_a_denial_raises(outcome):
+    with pytest.raises(ApprovalRejectedError, match=outcome):
+        bool(Approval(approved=False, outcome=outcome, timestamp=datetime.now(UTC)))

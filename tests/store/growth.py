@@ -56,7 +56,7 @@ async def ask(client: Client, approvers: Sequence[Sequence[str]], of: Any = grow
     ids = await client.start_many(of, range(len(approvers)))
 
     def gate(names: Sequence[str]) -> c.OpenRequest:
-        return approval_request(0, None, None, "Go?", ApprovalConfig(approvers=tuple(names)), None, "return", None)
+        return approval_request(0, None, None, "Go?", ApprovalConfig(approvers=names or None), None, "return", None)
 
     await asyncio.gather(*(client._engine.execute(id, gate(names)) for id, names in zip(ids, approvers, strict=True)))
     return list(ids)

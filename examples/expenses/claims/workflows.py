@@ -30,7 +30,7 @@ def load(pk: UUID) -> tuple[Claim, list[str]]:
     claim = Claim(expense=pk, owner=owner, purpose=expense.purpose, amount=expense.amount, receipt=receipt)
     approvers = User.objects.filter(groups__name=FINANCE, is_active=True).values_list("username", flat=True)
     if not approvers:
-        raise LookupError(f"the group {FINANCE} has no members")  # without approvers, everyone could approve
+        raise LookupError(f"the group {FINANCE} has no members")  # the step is retried until it has one
     return claim, list(approvers)
 
 

@@ -53,21 +53,28 @@ def use_of_result(frame: FrameType, path: Path) -> frozenset[Path] | None:
     send = last_before(frame.f_code, frame.f_lasti, "SEND")
     # An `await` is a loop around ``SEND``, which jumps to its argument with the result.
     is_awaiting = send is not None and frame.f_lasti < send.argval
-    return _use_from(frame.f_code, send.argval, path) if send and is_awaiting else None
+    return _use_from(frame.f_code, send.offset, path) if send and is_awaiting else None
 
 
 @lru_cache(maxsize=256)
-def _use_from(code: CodeType, end_of_await: int, path: Path) -> frozenset[Path] | None:
+def _use_from(code: CodeType, send_offset: int, path: Path) -> frozenset[Path] | None:
     operations = operations_of(code)
-    span = next(operation.span for operation in operations if operation.offset == end_of_await)
+    sends = [at for at, operation in enumerate(operations) if operation.name == "SEND"]
+    own = next(at for at in sends if operations[at].offset == send_offset)
     # The compiler copies a `finally` block for each way of entering it. Any of the copies may read the verdict.
-    starts = [at + 1 for at, end in enumerate(operations) if end.name == "END_SEND" and end.span == span]
+    copies = (at for at in sends if _source_of_await(operations, at) == _source_of_await(operations, own))
+    starts = [operations[at].following[-1] + 1 for at in copies]  # ``SEND`` jumps to ``END_SEND``
     if any(_is_plain_underscore(operations, at) for at in starts):
         return None
     try:
         return _Flow(code).returned_from({_Held(at, 0, path) for at in starts})
     except _MayRead:
         return None
+
+
+def _source_of_await(operations: Sequence[Operation], send: int) -> tuple[dis.Positions, object]:
+    """Identify an `await` in the source. The two of an ``async with`` differ in the argument of ``GET_AWAITABLE``."""
+    return operations[send].span, operations[send - 3].argument
 
 
 def _is_plain_underscore(operations: Sequence[Operation], at: int) -> bool:
@@ -149,7 +156,7 @@ class _Flow:
             case _ if path:
                 yield from self._taken_apart(at, depth, path[0], path[1:])
             case _:
-                if not self._is_blind_attribute(operation):
+                if not (self._is_blind_attribute(operation) or self._is_comparison_with_constant(at, depth)):
                     raise _MayRead
 
     def _taken_apart(self, at: int, depth: int, index: int | None, rest: Path) -> Iterator[_Held]:
@@ -158,6 +165,8 @@ class _Flow:
         match operation.name, depth:
             case "TO_BOOL", _:
                 return
+            case "CALL" | "CALL_KW", _:
+                yield from self._passed_to_call(at, depth, (index, *rest))
             case "UNPACK_SEQUENCE", _:
                 for place in range(operation.argument) if index is None else (index,):
                     yield from _after(operation, place, rest)
@@ -166,8 +175,8 @@ class _Flow:
                 places = range(before + 1 + after) if index is None or index >= before else (index,)
                 for place in places:
                     yield from _after(operation, place, (None, *rest) if place == before else rest)
-            case "GET_ITER", _ if self._operations[at + 1].name == "FOR_ITER":
-                yield _Held(at + 2, 0, rest)
+            case "GET_ITER", _:
+                yield _Held(self._loop_after(at) + 1, 0, rest)
             case "BINARY_SUBSCR", 1:
                 key = self._operations[at - 1]
                 is_key_known = key.name == "LOAD_SMALL_INT" and not operation.is_jump_target
@@ -178,12 +187,43 @@ class _Flow:
             case _:
                 raise _MayRead
 
+    def _loop_after(self, at: int) -> int:
+        """Return the loop of the iterator that an operation makes. A generator expression suspends between the two."""
+        at += 1
+        while self._operations[at].name in ("RETURN_GENERATOR", "POP_TOP", "RESUME"):
+            at += 1
+        if self._operations[at].name != "FOR_ITER":
+            raise _MayRead
+        return at
+
+    def _passed_to_call(self, at: int, depth: int, path: Path) -> Iterator[_Held]:
+        """Follow a container into a generator expression, or through a built-in that leaves its items alone."""
+        call = self._operations[at]
+        place = call.argument - 1 - depth + (call.name == "CALL_KW")  # the keywords' names are on top
+        match _callee_of(self._operations, call):
+            case CodeType() as generator:
+                _Flow(generator).returned_from({_Held(0, ".0", path)})
+            case "len":
+                return
+            case "zip":
+                yield from _after(call, 0, (None, place, *path[1:]))
+            case "enumerate":
+                yield from _after(call, 0, (None, 1, *path[1:]))
+            case _:
+                raise _MayRead
+
     def _check_inner_functions(self, variable: str, path: Path) -> None:
         if variable in self._code.co_freevars:  # an outer function has the variable
             raise _MayRead
         for inner in codes_in(self._code):
             if variable in inner.co_freevars and _Flow(inner).returned_from({_Held(0, variable, path)}):
                 raise _MayRead
+
+    def _is_comparison_with_constant(self, at: int, depth: int) -> bool:
+        """Return whether the code is like ``approval == "rejected"``, which never holds."""
+        operation, other = self._operations[at], self._operations[at - 1]
+        is_other_constant = other.name in ("LOAD_CONST", "LOAD_COMMON_CONSTANT") and not operation.is_jump_target
+        return operation.name == "COMPARE_OP" and depth == 1 and is_other_constant
 
     def _is_blind_attribute(self, operation: Operation) -> bool:
         """Return whether an operation reads an attribute of the approval from which the code cannot learn the verdict.
@@ -198,6 +238,25 @@ class _Flow:
 
 def _after(operation: Operation, place: str | int, path: Path) -> Iterator[_Held]:
     return (_Held(at, place, path) for at in operation.following)
+
+
+def _callee_of(operations: Sequence[Operation], call: Operation) -> str | CodeType | None:
+    """Return the code of the generator expression that a call creates, or the name of the global that it calls."""
+    if None in call.span:
+        return None
+    parts = [part for part in operations if part.offset < call.offset and _start_of(part.span) == _start_of(call.span)]
+    for part in parts:
+        if isinstance(part.argument, CodeType) and part.span == call.span:
+            return part.argument
+    # Any further part that begins there, such as an attribute, makes the callee something else.
+    names = {
+        part.argument if part.name == "LOAD_GLOBAL" else None for part in parts if _is_before_arguments(part, call)
+    }
+    return names.pop() if len(names) == 1 else None
+
+
+def _is_before_arguments(part: Operation, call: Operation) -> bool:
+    return _end_of(part.span) < _end_of(call.span)
 
 
 def _is_in_log_call(operations: Sequence[Operation], span: dis.Positions) -> bool:

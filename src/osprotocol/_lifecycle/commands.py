@@ -392,7 +392,7 @@ class ResolveCancel(NamedTuple):
 
 
 class InterruptedApproval(NamedTuple):
-    """An approval that was cancelled before its votes had decided it, and the facts about each of its voters."""
+    """An approval whose votes no code has used, and the facts about each of its voters."""
 
     request: RequestState
     eligibilities: tuple[Eligibility, ...]

@@ -25,8 +25,8 @@ from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
-from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.context import execute_workflow
+from osprotocol._runtime.operations.requests.denials import ending_with
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._runtime.signals import ChapterEnded
@@ -157,7 +157,7 @@ class ReplayCheck(Attempt):
         error = self.diagnostics.final_error(error)
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
-        ending = "it returned" if error is None else f"it raised {summary_of(error)}"
+        ending = "it returned" if error is None else ending_with(self, error)
         if self.cancellation.is_delivered:
             return  # A cancelled run ends as cancelled, however its code ends.
         # Each of these two calls notes a mismatch if it returns True: the first for a record that is left unclaimed,

@@ -1,4 +1,6 @@
-"""Finds the approval that a retry asks again: one that was still open, with votes, when its attempt or run ended.
+"""Finds the approval that a retry asks again: one with votes that was still open when its attempt or run ended.
+
+One that was granted too late for the code to see counts as well.
 
 The question is the same if its prompt and payload are, and the same branch asks it. A saga that begins again has new
 branches, so its questions are new. A fork or a second retry continues no run, and finds nothing.
@@ -10,12 +12,16 @@ from collections.abc import Container, Iterator
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import without_edit
+from osprotocol._lifecycle.notices import Notice, parse_notice
 from osprotocol._lifecycle.positions import numbers_of
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.decisions import is_current
 from osprotocol._store.directory import eligibility_of
+from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
+
+_LIKE_UNUSED = f"%{Notice(is_unused=True).text}%"
 
 
 def interrupted_approval(
@@ -43,7 +49,8 @@ def interrupted_approval(
 def with_voters(transaction: Transaction, request: RequestState) -> c.InterruptedApproval | None:
     """Return an approval with what the directory now says about its voters; None unless it was interrupted."""
     voters = [vote["by"] for vote in decode(request.responses)]
-    if request.status != "cancelled" or not voters:
+    is_granted_in_vain = request.status == "approved" and parse_notice(request.message).is_unused
+    if not voters or not (request.status == "cancelled" or is_granted_in_vain):
         return None
     workflow = transaction.state(request.run).workflow
     eligibilities = (
@@ -53,8 +60,19 @@ def with_voters(transaction: Transaction, request: RequestState) -> c.Interrupte
     return c.InterruptedApproval(request, tuple(eligibilities))
 
 
+def log_votes(transaction: Transaction, earlier: RequestState, request: RequestState) -> None:
+    """Tell the run's log which votes of the interrupted approval `earlier` count for the new `request`."""
+    kept = [vote["by"] for vote in decode(request.responses)]
+    dropped = [vote["by"] for vote in decode(earlier.responses) if vote["by"] not in kept]
+    attempt = transaction.state(request.run).attempt
+    for names, level, verb in ((kept, "info", "keeps"), (dropped, "warning", "cannot keep")):
+        if names:
+            text = f"request {request.id} {verb} the votes of {', '.join(names)} from request {earlier.id}"
+            transaction.log(LogRow(request.run, transaction.now, level, text, attempt))
+
+
 def _voted_on(transaction: Transaction, run: RunState, command: c.OpenRequest) -> bool:
-    candidates = map(RequestState._make, transaction.rows("interrupted_approvals", run.key))
+    candidates = map(RequestState._make, transaction.rows("interrupted_approvals", run.key, _LIKE_UNUSED))
     return any(_asks_the_same(request, command) for request in candidates)
 
 

@@ -87,7 +87,7 @@ async def another_person_than_the_starter_decides(h: Harness) -> None:
     async def flow(ctx: Context) -> bool:
         return await ctx.run(child)
 
-    first = await h.start(flow)
+    first = await h.start(flow.with_options(by=h.client.person))
     (asked,) = [one async for one in h.client.requests()]
     assert asked.started_by == (h.client.person,)
     with refused(NotAnApproverError) as caught:
@@ -134,9 +134,9 @@ async def whoever_triggers_a_schedule_starts_that_run(h: Harness) -> None:
 @scenario(8)
 async def a_request_that_only_its_starter_could_approve_is_an_error(h: Harness) -> None:
     """With four_eyes, a request whose approvers all started the run is an error when asked."""
-    execution = await h.start(_asks(h, approvers=[h.client.person], four_eyes=True))
+    execution = await h.start(_asks(h, approvers=[h.client.person], four_eyes=True).with_options(by=h.client.person))
     error = await h.error(execution, RunFailedError)
-    assert error.error_type == "InvalidOptionError"
+    assert "must be at most 0" in str(error)
 
 
 @scenario(8)
@@ -150,7 +150,7 @@ async def what_was_approved_stays_approved_when_its_approver_retries_the_run(h: 
         await ctx.step(shaky.step)
         return approval.approved_by
 
-    first = await h.start(flow)
+    first = await h.start(flow.with_options(by="cy"))
     await first.approve(by="mia")
     await h.error(first, RunFailedError)
     assert await h.result(await first.retry(by="mia")) == "mia"
@@ -166,7 +166,7 @@ async def a_fork_is_asked_again_what_its_maker_may_not_decide(h: Harness) -> Non
         await ctx.step(h.note, "paid")
         return approval.approved_by
 
-    first = await h.start(flow)
+    first = await h.start(flow.with_options(by="cy"))
     await first.approve(by="mia")
     assert await h.result(first) == "mia"
     fork = await first.fork("note", by="mia")
@@ -327,7 +327,7 @@ async def a_gate_has_the_same_rules(h: Harness) -> None:
         await ctx.sleep(60)
         return "done"
 
-    execution = await h.start(flow)
+    execution = await h.start(flow.with_options(by="cy"))
     config = ApprovalConfig(approvers=["ann"], four_eyes=True, escalate_ms=3_600_000, escalate_to=["@leads"])
     waiting = asyncio.create_task(execution.wait_for_approval("stop?", config=config))
     await h.settle()

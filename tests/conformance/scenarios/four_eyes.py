@@ -101,7 +101,7 @@ async def a_run_that_a_step_starts_inherits_the_starters(h: Harness) -> None:
 
     run_id = await (await h.client.start(batch.with_options(by="ann"))).result
     assert "ann" in (await _open(h, await h.client.get(run_id))).started_by
-    assert "ann" not in (await _open(h, await h.start(pay))).started_by
+    assert "ann" not in (await _open(h, await h.start(pay.with_options(by="bo")))).started_by
 
 
 @scenario(8)
@@ -207,7 +207,7 @@ async def the_people_of_an_approval_serve_not_by(h: Harness) -> None:
 async def a_change_needs_another_person(h: Harness) -> None:
     """With four eyes, each changed version needs the approval of somebody who did not make it."""
     await add(h, "ann", "bo")
-    execution = await h.start(asks(h, four_eyes=True))
+    execution = await h.start(asks(h, four_eyes=True).with_options(by="di"))
     for by, amount in (("ann", 95_000), ("ann", None), ("ann", 95_000), ("ann", 9_000), ("bo", 450), ("bo", None)):
         request = await _vote(h, execution, by, amount)
         assert (request.status, request.required_approvals, len(request.responses)) == ("open", 2, 1)
@@ -220,7 +220,7 @@ async def a_change_needs_another_person(h: Harness) -> None:
 async def undoing_a_change_needs_no_second_person(h: Harness) -> None:
     """A payload that is changed back is what the run asked about, and one vote approves it."""
     await add(h, "ann", "bo")
-    execution = await h.start(asks(h, four_eyes=True))
+    execution = await h.start(asks(h, four_eyes=True).with_options(by="di"))
     await _vote(h, execution, "ann", 95_000)
     request = await _vote(h, execution, "ann", 500)
     assert (request.status, request.required_approvals, request.payload) == ("approved", 1, {"amount": 500})
@@ -230,7 +230,7 @@ async def undoing_a_change_needs_no_second_person(h: Harness) -> None:
 async def nobody_approves_their_own_change_through_another(h: Harness) -> None:
     """Neither the delegate of an editor, nor the editor as somebody's delegate, is the second person."""
     await add(h, "ann", "bo", "cy")
-    execution = await h.start(asks(h, approvers=["ann", "bo"], four_eyes=True))
+    execution = await h.start(asks(h, approvers=["ann", "bo"], four_eyes=True).with_options(by="di"))
     await execution.delegate("cy", by="ann")
     await _vote(h, execution, "cy", 95_000)
     with refused(NotAnApproverError):
@@ -260,7 +260,7 @@ async def silence_is_no_second_person(h: Harness) -> None:
     """A change that nobody else has approved expires unapproved, even with automatic approval."""
     await add(h, "ann", "bo")
     config = ApprovalConfig(timeout_ms=60_000, auto_approve_on_timeout=True, four_eyes=True)
-    execution = await h.start(asks(h, config=config))
+    execution = await h.start(asks(h, config=config).with_options(by="di"))
     await _vote(h, execution, "ann", 95_000)
     await h.advance(61)
     assert not (await h.result(execution)).approved
@@ -276,7 +276,7 @@ async def changed_arguments_of_a_tool_need_another_person(h: Harness) -> None:
         policy = {"pay": Ask(ApprovalConfig(four_eyes=True))}
         return (await consent(ctx, policy, "pay", {"amount": 5}, edit=Payment.model_json_schema())).by
 
-    execution = await h.start(flow)
+    execution = await h.start(flow.with_options(by="di"))
     changed = await execution.approve(value={"tool": "pay", "arguments": {"amount": 9}}, by="ann")
     assert changed.status == "open"
     await changed.approve(by="bo")

@@ -77,7 +77,7 @@ async def automatic_retries_keep_a_vote(h: Harness) -> None:
 
 @scenario(8)
 async def a_retry_after_a_cancel_keeps_a_vote(h: Harness) -> None:
-    """So does a retry of a retry that was cancelled before it could ask."""
+    """So does the retry of that retry."""
     run = await h.start(h.workflow(of_two()))
     await run.approve(by="ann")
     for _ in range(2):
@@ -85,6 +85,18 @@ async def a_retry_after_a_cancel_keeps_a_vote(h: Harness) -> None:
         await h.settle()
         run = await run.retry()
     assert await voters(h) == ["ann"]
+
+
+@scenario(8)
+async def a_retry_keeps_a_quorum_that_the_code_never_saw(h: Harness) -> None:
+    """People approved during a pause, and the run was cancelled before it went on."""
+    run = await h.start(h.workflow(of_two()))
+    await run.pause()
+    await run.approve(by="ann")
+    await run.approve(by="bob")
+    await run.cancel(graceful=False)
+    await h.settle()
+    await h.result(await run.retry())
 
 
 @scenario(8)
@@ -232,8 +244,9 @@ async def the_votes_of_people_who_have_left_are_dropped(h: Harness) -> None:
     await h.settle()
     await h.services().users.change("ann", disabled=True, by="tests")
     await h.services().users.change("bob", groups=[], by="tests")
-    await run.retry()
+    retry = await run.retry()
     assert await voters(h) == ["cy"]
+    assert any("cannot keep the votes of ann, bob" in line for line in await h.log(retry))
 
 
 @scenario(8)

@@ -118,7 +118,7 @@ async def a_started_run_outlives_its_starter(h: Harness) -> None:
             await ctx.continue_with(False)
         await ctx.sleep(3_600)
 
-    execution = await h.start(flow)
+    execution = await h.start(flow.with_options(by="cy"))
     await execution.pause()
     await execution.cancel()
     assert await h.status(execution) is RunStatus.CANCELLED

@@ -1,7 +1,6 @@
 """What the finishes of scenarios need to know about the code that they test. No release records this module."""
 
 FAULTS = {
-    "a denial pays",
     "a timeout skips finally",
     "a changed client repeats a call",
     "a template string is opaque",

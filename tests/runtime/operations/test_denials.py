@@ -234,6 +234,42 @@ async def from_a_list_of_its_voters(ctx):
 
 
 @among(CARELESS)
+async def from_a_generator_of_its_voters(ctx):
+    approvals = await ctx.gather(asking(ctx, "A?"), asking(ctx, "B?"))
+    ctx.log(f"{len(approvals)} votes: {', '.join(str(approval.approved_by) for approval in approvals)}")
+
+
+@among(CARELESS)
+async def from_a_numbered_loop(ctx):
+    approvals = await ctx.gather(asking(ctx, "A?"), asking(ctx, "B?"))
+    for number, (text, approval) in enumerate(zip("AB", approvals, strict=True), start=1):
+        ctx.log(f"{number}. {text}", by=approval.approved_by)
+
+
+@among(CARELESS)
+async def compared_with_a_text(ctx):
+    if await asking(ctx) == "rejected":
+        return "declined"
+
+
+class Gate:
+    def __init__(self, ctx):
+        self.ctx = ctx
+
+    async def __aenter__(self):
+        return await asking(self.ctx)
+
+    async def __aexit__(self, *error):
+        pass
+
+
+@among(CARELESS)
+async def from_a_with_statement(ctx):
+    async with Gate(ctx):
+        pass
+
+
+@among(CARELESS)
 async def from_a_race_by_index(ctx):
     index, _ = await ctx.first(asking(ctx), wait(ctx))
     return "paying" if index == 0 else "declined"
@@ -469,6 +505,18 @@ async def listed(ctx):
 
 
 @among(CAREFUL)
+async def in_a_numbered_loop(ctx):
+    approvals = await ctx.gather(asking(ctx, "A?"), asking(ctx, "B?"))
+    for number, (text, approval) in enumerate(zip("AB", approvals, strict=True), start=1):
+        ctx.log(f"{number}. {text}: {approval.outcome}")
+
+
+@among(CAREFUL)
+async def out_of_a_generator(ctx):
+    return next(approval for approval in await ctx.gather(asking(ctx))).approved
+
+
+@among(CAREFUL)
 async def among_the_rest(ctx):
     _, *rest = await ctx.gather(ctx.sleep(0), ctx.sleep(0), asking(ctx))
     return rest[1].approved
@@ -651,7 +699,9 @@ async def test_no_automatic_retry_follows(client):
     assert (run.status, run.snapshot.attempt) == ("cancelled", 1)
 
 
-@pytest.mark.parametrize("use", [statement, if_await, from_a_gather, from_a_race_by_index])
+@pytest.mark.parametrize(
+    "use", [statement, if_await, from_a_gather, from_a_race_by_index, from_a_child, from_a_grandchild]
+)
 @connected
 async def test_a_retry_by_hand_asks_again(client, use):
     retry = await (await decided(client, use)).retry()

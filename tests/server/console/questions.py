@@ -44,7 +44,7 @@ async def auto(ctx: Context) -> str:
 
 @workflow(name="page-two")
 async def two(ctx: Context, approvers: list[str]) -> str:
-    config = ApprovalConfig(required_approvals=2, approvers=tuple(approvers))
+    config = ApprovalConfig(required_approvals=2, approvers=approvers or None)
     return (await ctx.wait_for_approval("Both of you?", config=config)).outcome
 
 

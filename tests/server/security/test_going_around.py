@@ -35,7 +35,7 @@ async def thank(whom: str) -> str:
 
 @workflow(name="paying")
 async def paying(ctx: Context, approvers: list[str]) -> str:
-    config = ApprovalConfig(approvers=tuple(approvers))
+    config = ApprovalConfig(approvers=approvers or None)
     (await ctx.wait_for_approval("Pay bob?", config=config)).require()
     await ctx.step(pay, "bob")
     return await ctx.step(thank, "bob")

@@ -35,7 +35,7 @@ async def guarded(ctx: Context, topic: str) -> str:
 
 @workflow(name="guarded-by-name")
 async def guarded_by_name(ctx: Context, names: list[str]) -> str:
-    approval = await ctx.wait_for_approval("Go?", approvers=tuple(names))
+    approval = await ctx.wait_for_approval("Go?", approvers=names or None)
     return str(approval.approved)
 
 

@@ -15,7 +15,7 @@ A *call* here is a step or a child run, the operations that can have effects. A 
 
 from collections.abc import Iterator
 
-from osprotocol._engine.runs import rollbacks
+from osprotocol._engine.runs import reapproval, rollbacks
 from osprotocol._foundation.clock import to_iso
 from osprotocol._legacy.events import without_cancelled_children
 from osprotocol._lifecycle import saga_records
@@ -25,7 +25,7 @@ from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.replay.finished_cleanups import finished_cleanups
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.replay.records import Recorded, may_hold_denial
 from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_after_interruption, plan_retry
 from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
 from osprotocol._runtime.stored.events import CANCEL, LATE_RESULT, POSTPONED, STOPPED_TURN_PREFIX
@@ -64,6 +64,10 @@ def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event
         history.note_patch(note.position or "", note.name or "", note.value)
     # Apply the plan: its operations lose their positions, so that the new run executes or reuses them.
     history.note_cleanups(finished_cleanups(history, plan))
+    # A child run that has only returned a denial has completed, so it takes a fork to ask again.
+    for record in filter(None, map(history.recorded.get, plan.forgotten)):
+        if state.status is RunStatus.CANCELLED and _has_returned_denial(record) and not record.failure:
+            reapproval.mark_for_repetition(record)
     history.set_aside(plan.forgotten, plan.offered)
     # These at-most-once steps were stopped midway, so the new run asks a person whether they had their effect.
     history.put_in_doubt(plan.cut_off)
@@ -218,21 +222,23 @@ def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
         return details["position"], *details.get("others", ())
     if state.status is RunStatus.FAILED and "timeoutMs" not in details:
         return ()
-    if state.cancel_by is None and (rejected := _last_rejected_approval(history)):
-        # Nobody cancelled the run, so an uncaught rejection did. As a cause, that approval is requested again.
-        return (rejected,)
+    if state.cancel_by is None and (denied := _last_denial(history)):
+        # Nobody cancelled the run, so an uncaught denial did. As a cause, that approval is requested again.
+        return (denied,)
     return None
 
 
-def _last_rejected_approval(history: History) -> str | None:
-    """Return the position of the last approval that the code received as not approved; None if there is none."""
+def _last_denial(history: History) -> str | None:
+    """Return the position of the last approval or child run that gave the code a denial; None if there is none."""
     for position in reversed(history.order):
         record = history.recorded[position]
-        if record.name != "approval" or record.completed is None:
-            continue
-        if not decode(record.completed.value)["approved"]:
+        if record.is_denied or _has_returned_denial(record):
             return position
     return None
+
+
+def _has_returned_denial(record: Recorded) -> bool:
+    return record.kind == "child" and record.completed is not None and may_hold_denial(record.completed.value or "")
 
 
 def check_children(transaction: Transaction, state: RunState, kept: History) -> None:

@@ -44,7 +44,7 @@ from osprotocol._runtime.core.pools.checkpoints import delete_leftovers
 from osprotocol._runtime.failures import error_info, failed_items_of, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.requests.denials import cancel_reason_for
+from osprotocol._runtime.operations.requests.denials import cancel_reason_for, ending_with
 from osprotocol._runtime.operations.steps.abandoned_threads import report_running_steps
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
@@ -118,7 +118,7 @@ class Completer:
         if attempt.cancellation.is_delivered:
             self._end_cancelled(attempt, error)
             return
-        if attempt.stop_if_unclaimed(f"it raised {summary_of(error)}"):
+        if attempt.stop_if_unclaimed(ending_with(attempt, error)):
             return
         if attempt.claim.state.cancel == "cancelling":  # The code has ended before the cancel reached it.
             self._end_cancelled(attempt, error)

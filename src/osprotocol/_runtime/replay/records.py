@@ -354,6 +354,12 @@ class Recorded:
         return describe(self.kind, self.name, request_fields.get("prompt"))
 
 
+def may_hold_denial(stored: str | bytes) -> bool:
+    """Return whether a JSON text has the fields of a denied `Approval`, without decoding it."""
+    data = stored.encode() if isinstance(stored, str) else stored
+    return b'"approved":false' in data and (b'"outcome":"rejected"' in data or b'"outcome":"expired"' in data)
+
+
 def is_terminal_outcome(child: dict[str, Any]) -> bool:
     """Return whether a child run that did not complete must not be retried automatically.
 

@@ -47,7 +47,8 @@ SELECT key FROM runs r WHERE parent = ? AND /* indexed */ (parent IS NOT NULL) A
 AND (position = ? OR input_digest = ?) AND NOT ({in_past_chapter});
 
 -- name: interrupted_approvals
-SELECT {requests} FROM requests WHERE run = ? AND kind = 'approval' AND status = 'cancelled' AND responses <> '[]';
+SELECT {requests} FROM requests WHERE run = ? AND kind = 'approval' AND responses <> '[]'
+AND (status = 'cancelled' OR message LIKE ?);
 
 -- Rejections, and the requests that have repeated one and got no approval: the run with the rejection may be deleted.
 -- name: vetoes_of_run

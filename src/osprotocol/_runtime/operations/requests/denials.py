@@ -23,15 +23,17 @@ from osprotocol._lifecycle.formats import DENIALS
 from osprotocol._lifecycle.positions import host_of, next_position, numbers_of
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, own_frames
+from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.hosting.hosted import hosting
+from osprotocol._runtime.replay.records import may_hold_denial
 from osprotocol._runtime.stored.markers import RaisedDenial, UnreadDenial
 from osprotocol._store.interface import Reader
 from osprotocol.errors import ApprovalRejectedError
 from osprotocol.protocol.request import Approval
 from osprotocol.workflow import OwnCode, running
 
-_DENIED = '"approved":false'
-"""What the JSON of every denial contains."""
+_DISCARDS = "discards it, which acts as .require(); read .approved to go on"
+_TESTS = "tests it, which acts as .require(); read .approved to go on, and test for None with 'is not None'"
 
 
 class _AdviceByError(WeakKeyDictionary[ApprovalRejectedError, str]):
@@ -58,6 +60,12 @@ def cancel_reason_for(attempt: Attempt, error: ApprovalRejectedError) -> str:
     return f"approval {error.outcome}{f': {error.reason}' if error.reason else ''}; {advice}"
 
 
+def ending_with(attempt: Attempt, error: BaseException) -> str:
+    """Describe any error of the code for a mismatch. That of a test or discard comes with its line."""
+    advice = attempt.local(_AdviceByError).get(error) if isinstance(error, ApprovalRejectedError) else None
+    return f"it raised {summary_of(error)}" + (f"; {advice}" if advice else "")
+
+
 def require_tested(denial: Approval) -> None:
     """Raise the error of a denial whose truth is being tested, in any code that has a run's context variables."""
     attempt, position = executing_attempt.get(), None
@@ -66,7 +74,7 @@ def require_tested(denial: Approval) -> None:
         position = _current_position(attempt)
     if attempt is None or position is None or frame is None:
         denial.require()
-    elif error := _error_of(attempt, position, denial, "tests", frame):
+    elif error := _error_of(attempt, position, denial, _TESTS, frame):
         raise error
 
 
@@ -89,7 +97,7 @@ def require_if_discarded_from_child(
     attempt: Attempt, branch: Branch, run_id: str, stored: str | bytes, result: Any
 ) -> None:
     """Do the same for the denials in the result of a child run, unless the child may have read their verdicts."""
-    if not (_DENIED in stored if isinstance(stored, str) else _DENIED.encode() in stored):
+    if not may_hold_denial(stored):
         return
     for path, denial in _denials_in(result):
         unread = _follow(branch, path)
@@ -163,7 +171,7 @@ def _act_on(attempt: Attempt, branch: Branch, denial: Approval, unread: _Unread)
     if unread.discarded_in is None:
         if attempt.claim.state.parent is not None:
             attempt.journal.mark(branch.position, _marker_of(denial))
-    elif error := _error_of(attempt, branch.position, denial, "discards", unread.discarded_in):
+    elif error := _error_of(attempt, branch.position, denial, _DISCARDS, unread.discarded_in):
         if unread.collector is None:
             raise error
         unread.collector.raise_at_end(error)
@@ -175,7 +183,7 @@ def _marker_position(position: str) -> str:
 
 
 def _error_of(
-    attempt: Attempt, position: str, denial: Approval, verb: str, frame: FrameType
+    attempt: Attempt, position: str, denial: Approval, advice: str, frame: FrameType
 ) -> ApprovalRejectedError | None:
     """Return the error to raise after the operation at `position`; None if an earlier release has gone on there."""
     marker_position = _marker_position(position)
@@ -185,7 +193,5 @@ def _error_of(
         attempt.write_buffer.require_format(DENIALS)
         attempt.journal.mark(marker_position, RaisedDenial())
     error = denial._error()
-    attempt.local(_AdviceByError)[error] = (
-        f"the code at {current_line(frame).location} {verb} it, which acts as .require(); read .approved to go on"
-    )
+    attempt.local(_AdviceByError)[error] = f"the code at {current_line(frame).location} {advice}"
     return error

@@ -10,7 +10,6 @@ from typing import Any
 from osprotocol._definition.parameters import as_named_fields
 from osprotocol._foundation import limits
 from osprotocol._foundation.durations import read_duration
-from osprotocol._starters import starting_for
 from osprotocol._values.json import digest, encode
 from osprotocol._values.problems import is_shortened
 from osprotocol.errors import InvalidOptionError, InvalidValueError
@@ -78,8 +77,7 @@ async def start(state: ScopedState, name: str, form: Form | None, options: RunOp
     fingerprint = digest(input_json + encode(options.to_wire()).encode())[:16]
 
     async def start_run() -> str:
-        with starting_for(is_unnamed=False):
-            return (await state.engine.start(name, input_json, options)).run_id
+        return (await state.engine.start(name, input_json, options)).run_id
 
     return await Submission(state, nonce, fingerprint).start_once(start_run)
 
