@@ -126,8 +126,13 @@ def _lost_votes(ledger: Ledger, asked: Asked) -> str | None:
     return None
 
 
+def _was_interrupted(asked: Asked) -> bool:
+    """Return whether an approval was still open when its attempt ended, or was granted and never reached the code."""
+    return asked.outcome == "cancelled" or (asked.outcome == "approved" and not asked.is_delivered)
+
+
 def _stale_votes(ledger: Ledger, asked: Asked) -> str | None:
-    """An approval opens with votes only after one that was still open, and never in the first attempt of a fork."""
+    """An approval opens only with the votes of an interrupted one, and never in the first attempt of a fork."""
     if not asked.voters:
         return None
     earlier = _asked_before(asked)
@@ -135,6 +140,6 @@ def _stale_votes(ledger: Ledger, asked: Asked) -> str | None:
         runs = (run for run in ledger.books.runs.values() if run.parent in asked.run.parent.lineage)
         same = [one for run in runs for one in run.requests.values() if one.prompt == asked.prompt and one is not asked]
         earlier = same[-1] if same else None
-    if earlier is None or earlier.outcome != "cancelled" or not set(asked.voters) <= set(earlier.voters):
-        return f"{asked.id} of {asked.run} opens with the votes of {asked.voters}, which no open approval had"
+    if earlier is None or not _was_interrupted(earlier) or not set(asked.voters) <= set(earlier.voters):
+        return f"{asked.id} of {asked.run} opens with the votes of {asked.voters}, which no interrupted approval had"
     return None

@@ -13,7 +13,7 @@ class Asked:
     """A request, or a wait for a message or a call.
 
     Attributes:
-        voters: who has voted on the current payload of an approval without deciding it.
+        voters: who has voted on the current payload of an approval.
     """
 
     id: str
@@ -291,6 +291,8 @@ def _follow_request(run: Run, event: Event, data: Any, now_us: int) -> Asked | N
         return None
     if event.type == "request.closed":
         asked.outcome, asked.closed_by = data["outcome"], data.get("by")
+        if "vote" in data:
+            asked.voters.append(data["by"])
     elif event.type == "request.reopened":
         asked.outcome, asked.voters = None, []
     elif event.type == "request.changed":
