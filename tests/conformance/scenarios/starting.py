@@ -14,9 +14,9 @@ from tests.conformance.scenarios.scenario import scenario
 AT_ONCE = Retry(attempts=1, delay_ms=0)
 
 
-def waiting(h: Harness, **settings: Any) -> Workflow[..., str]:
+def waiting(h: Harness, four_eyes: bool = False, **settings: Any) -> Workflow[..., str]:
     async def waits(ctx: Context, what: str = "x") -> str:
-        await ctx.wait_for_approval("go?", four_eyes=True)
+        await ctx.wait_for_approval("go?", four_eyes=four_eyes)
         return what
 
     return h.define(waits, **settings)
@@ -118,7 +118,7 @@ async def a_started_run_outlives_its_starter(h: Harness) -> None:
             await ctx.continue_with(False)
         await ctx.sleep(3_600)
 
-    execution = await h.start(flow.with_options(by="cy"))
+    execution = await h.start(flow)
     await execution.pause()
     await execution.cancel()
     assert await h.status(execution) is RunStatus.CANCELLED
@@ -133,7 +133,7 @@ async def a_started_run_outlives_its_starter(h: Harness) -> None:
 @scenario(4)
 async def a_started_run_has_the_starters_of_its_starter(h: Harness) -> None:
     """Four eyes in a started run excludes who started the first run, and whom its own option `by` names."""
-    other = waiting(h)
+    other = waiting(h, four_eyes=True)
 
     @h.workflow
     async def flow(ctx: Context) -> str:

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from osprotocol import Approval, Context, Retry, step, testing, workflow
+from osprotocol import Approval, Context, Retry, current_step, step, testing, workflow
 from osprotocol.errors import ApprovalRejectedError, RunCancelledError
 from tests.runtime.connected import connected
-from tests.runtime.sagas.effects import deploy, done, forget, note, outage, question, start, wait
+from tests.runtime.sagas.effects import deploy, done, forget, gate, note, outage, question, start, wait
 
 __all__ = ["forget"]
 
@@ -706,6 +706,23 @@ async def test_no_automatic_retry_follows(client):
 async def test_a_retry_by_hand_asks_again(client, use):
     retry = await (await decided(client, use)).retry()
     assert ((await decide(client, retry, "approve")).status, done) == ("completed", ["paid"])
+
+
+@connected
+async def test_a_retry_keeps_the_checkpoint_of_a_step_that_failed_beside_the_denial(client):
+    async def load():
+        done.append(current_step().checkpoint)
+        if len(done) == 1:
+            current_step().save_checkpoint(5)
+            await gate("load").wait()
+            raise ConnectionError
+
+    run = await start(client, lambda ctx: ctx.gather(statement(ctx), ctx.step(load)))
+    await decide(client, run, "reject")
+    gate("load").set()
+    assert await run.wait() == "cancelled"
+    await decide(client, await run.retry(), "approve")
+    assert done == [None, 5]
 
 
 @connected

@@ -222,7 +222,8 @@ def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
             return True
         if event.type == "run.cancelled":
             end = decode(event.value)
-            was_forced_at_once = has_outcome and not is_graceful
+            is_by_denial = end.get("by", "") is None  # The code has then run to its end.
+            was_forced_at_once = has_outcome and not is_graceful and not is_by_denial
             return was_forced_at_once or "error" in end or CLEANUP_INTERRUPTED in end
     return False
 

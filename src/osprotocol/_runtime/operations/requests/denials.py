@@ -103,8 +103,8 @@ def require_if_discarded_from_child(
         unread = _follow(branch, path)
         if unread is None or not (unread.discarded_in or attempt.claim.state.parent):
             continue
-        # A retry or fork has the first marker even if the child run has been deleted.
-        is_known = attempt.history.markers.has(_marker_position(branch.position), RaisedDenial())
+        # A retry or fork has this marker even if the child run has been deleted.
+        is_known = attempt.history.markers.has(next_position(branch.position), RaisedDenial())
         reader = attempt.worker.store.loop_reader
         if is_known or attempt.journal.read(_is_unread_in, reader, run_id, denial):
             _act_on(attempt, branch, denial, unread)
