@@ -10,8 +10,8 @@ lazy from decimal import Decimal
 
 from osprotocol._definition import transactions
 from osprotocol._lifecycle.labels import RunLabels
-from osprotocol._lifecycle.state import Starters
 from osprotocol.errors import InvalidOptionError
+lazy from osprotocol._lifecycle.state import Starters
 lazy from osprotocol.protocol.limit import Limit
 
 

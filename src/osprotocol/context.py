@@ -15,10 +15,10 @@ lazy from pydantic import TypeAdapter
 
 from osprotocol._current_step import CurrentStep as CurrentStep
 from osprotocol._definition.context_requests import ContextRequests
-from osprotocol._lifecycle.state import Starters
 from osprotocol._saga import Saga
 from osprotocol.errors import NoClientError
 from osprotocol.workflow import OwnCode, Workflow, running
+lazy from osprotocol._lifecycle.state import Starters
 lazy from osprotocol._run import Run
 
 

@@ -26,7 +26,9 @@ class Ask(BaseModel):
 @workflow
 async def ask(ctx: Context, ask: Ask) -> str:
     """Ask people and say how they decided."""
-    config = ApprovalConfig(approvers=ask.approvers, required_approvals=ask.approvals, timeout_ms=ask.timeout_ms)
+    config = ApprovalConfig(
+        approvers=ask.approvers or None, required_approvals=ask.approvals, timeout_ms=ask.timeout_ms
+    )
     approval = await ctx.wait_for_approval(ask.question, config=config, payload=ask.payload)
     return f"{approval.outcome} by {approval.approved_by}: {approval.reason}"
 

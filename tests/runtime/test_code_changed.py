@@ -259,7 +259,7 @@ async def test_a_vote_that_new_rules_do_not_allow_is_none(by: str, tmp_path: Pat
     """The code had not seen it."""
     is_asked_again, first = by == "the starter", 0
     async with connect(tmp_path / "runs.db") as client:
-        execution = await client.create_run(_define(_anyone)).start()
+        execution = await client.create_run(_define(_anyone).with_options(by=client.person)).start()
         async for event in execution.events():
             if event.type == "request.opened":
                 first = event.number

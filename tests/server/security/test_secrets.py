@@ -556,7 +556,7 @@ async def test_a_guess_of_what_is_blacked_out_cannot_be_proved() -> None:
 async def streaming_secrets(ctx: Context) -> Account:
     account = Account(user="ann", pin_code="canary")
     await ctx.step(say, {"password": "canary"}, "use sk-", "canary" * 2, "canary" * 2, " at http://localhost", ":80")
-    await ctx.wait_for_approval("Use it?", payload=account, edit=Account, timeout=0)
+    _ = await ctx.wait_for_approval("Use it?", payload=account, edit=Account, timeout=0)
     return account
 
 
