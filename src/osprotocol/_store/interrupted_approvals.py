@@ -1,9 +1,8 @@
 """Finds the approval that a retry asks again: one with votes that was still open when its attempt or run ended.
 
-One that was granted too late for the code to see counts as well.
-
-The question is the same if its prompt and payload are, and the same branch asks it. A saga that begins again has new
-branches, so its questions are new. A fork or a second retry continues no run, and finds nothing.
+One that was granted too late for the code to see counts as well. The question is the same if its prompt and payload
+are, and the same branch asks it. A saga that begins again has new branches, so its questions are new. A fork or a
+second retry continues no run, and finds nothing.
 
 `_lifecycle/kept_votes.py` decides which of the votes count.
 """
@@ -29,8 +28,8 @@ def interrupted_approval(
 ) -> c.InterruptedApproval | None:
     """Return the approval whose votes a new approval of the run `key` takes over; None if there is none.
 
-    `asked_positions` has the positions at which this pass has asked for approvals. A request at one of the others is
-    accounted for, as when it has lost a race, and has not been moved by a deploy.
+    A deploy may have moved the question. It has not if this pass has asked at the old position too, as in a race that
+    was lost; `asked_positions` has those positions.
     """
     runs = list(_tries(transaction, transaction.state(key)))
     is_retry = len(runs) > 1 or runs[0].attempt > 1
@@ -41,7 +40,8 @@ def interrupted_approval(
         same = [request for request in transaction.requests(run.key) if _asks_the_same(request, command)]
         if same:
             newest = max(same, key=lambda request: request.opening_event)
-            is_own = newest.position == command.position or newest.position not in asked_positions
+            is_moved = newest.position not in asked_positions and all(one.position != command.position for one in same)
+            is_own = newest.position == command.position or is_moved
             return with_voters(transaction, newest) if is_own and is_current(transaction, newest) else None
     return None
 

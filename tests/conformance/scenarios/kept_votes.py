@@ -181,6 +181,27 @@ async def a_vote_on_a_request_that_lost_its_race_goes_to_no_other(h: Harness) ->
     assert await voters(h) == []
 
 
+@scenario(8, CLOCK)
+async def a_vote_does_not_go_to_an_earlier_question_in_the_same_words(h: Harness) -> None:
+    """The retry asks the first one again, since it was rejected after the failure."""
+    check = Shaky(h, 1)
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        [checked] = await ctx.gather(ctx.step(check.step), return_exceptions=True)
+        for _ in range(2):
+            _ = await ctx.first(ctx.wait_for_approval("Refund?", required=2), ctx.sleep(60))
+        if isinstance(checked, Exception):
+            raise checked
+
+    run = await h.start(flow)
+    await run.reject(by="bob")
+    await (await open_request(h)).approve(by="ann")
+    await h.advance(60)
+    await run.retry()
+    assert await voters(h) == []
+
+
 async def _retried_after_deploy(h: Harness, before: Ask, after: Ask) -> Execution[Any]:
     run = await h.start(h.workflow(before))
     await run.approve(by="ann")
