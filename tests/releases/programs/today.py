@@ -14,7 +14,7 @@ FAULTS = {
     "a key returns another tenant's run",
 }
 """Wrong outcomes that scenarios still accept. Move an entry down when you mend its fault."""
-if osprotocol.__version__ == "0.6.0":  # which finishes its own runs in a test
+if osprotocol.__version__.startswith("0.6."):  # which finishes its own runs in a test
     FAULTS |= {"a denial pays"}
 
 
