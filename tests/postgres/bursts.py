@@ -288,7 +288,7 @@ async def operation(burst, program, answers):
 
     flows = {"sim.part": define(part), **dict.fromkeys(("sim.job", "sim.chore"), define(echo, task))}
     await burst.open()
-    runs = await burst.each(lambda _: burst.client.start(flows["sim.part"], program))
+    runs = await burst.each(lambda _: burst.client.start(flows["sim.part"].with_options(by="sam"), program))
     await burst.finish(runs, "completed" if answers else None, answers=answers)
 
 
@@ -483,7 +483,7 @@ async def deploy(burst):
     await burst.finish(runs, "completed")
 
 
-@scenario("code.unread_verdict")
+@scenario("code.approval_uses")
 async def discarded_denial(burst):
     async def careless(ctx: Context, number: int) -> None:
         await ctx.wait_for_approval("Go on?")
