@@ -15,6 +15,7 @@ from io import TextIOWrapper
 from pathlib import Path
 from typing import Any
 
+import typer.main
 from typer import Typer
 from typer.exceptions import Abort, TyperException
 
@@ -105,8 +106,8 @@ def _execute(arguments: list[str]) -> int:
     with gc_paused():
         application = load(name if process_exit.is_ours else None)
     # With `standalone_mode=False`, Typer returns the command's result and raises its errors, instead of printing them
-    # and exiting.
-    code = application(args=arguments, prog_name="osp", standalone_mode=False)
+    # and exiting. Calling the application itself would replace `sys.excepthook` for good.
+    code = typer.main.get_command(application)(args=arguments, prog_name="osp", standalone_mode=False)
     if sys.stdout is not None:
         sys.stdout.flush()
     return int(code or 0)
