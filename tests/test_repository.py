@@ -50,7 +50,7 @@ INTROSPECTS = re.compile(
 INTROSPECTS_ELSEWHERE = {
     "_runtime/core/awaitables.py",  # every step passes here, so it saves a call
     "_foundation/debugger.py", "_foundation/packages.py",  # below the package
-    "_blocking/background.py", "django/_discovery.py", "protocol/request.py",
+    "_blocking/background.py", "django/_discovery.py",
     "_definition/callables.py", "_definition/source_version.py", "_definition/hooks.py",
     "agents/_langgraph/answers.py", "agents/_langgraph/servers.py", "agents/_langgraph/state.py",
     "agents/_openai/proxies.py", "agents/_openai/tools.py", "agents/_pydantic_ai/warnings.py",
