@@ -136,6 +136,7 @@ async def a_request_that_only_its_starter_could_approve_is_an_error(h: Harness) 
     """With four_eyes, a request whose approvers all started the run is an error when asked."""
     execution = await h.start(_asks(h, approvers=[h.client.person], four_eyes=True).with_options(by=h.client.person))
     error = await h.error(execution, RunFailedError)
+    assert error.error_type == "InvalidOptionError"
     assert "must be at most 0" in str(error)
 
 
