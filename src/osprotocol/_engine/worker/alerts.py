@@ -223,9 +223,7 @@ def _has_rules(request: RequestState) -> bool:
 
 def _is_affected(request: RequestState, events: list[Event]) -> bool:
     """Return whether these events opened the request, or excluded more people from it."""
-    # A request's id ends with the number of the event that opened it.
-    number = request.opening_event
-    return any(event.number == number or event.type == "run.joined" for event in events)
+    return any(event.number == request.opening_event or event.type == "run.joined" for event in events)
 
 
 def _find_unserved_lanes(reader: Reader, worker_key: int | None, now: int) -> dict[str, _UnservedLane]:
