@@ -23,12 +23,14 @@ import contextlib
 import gc
 import traceback
 from collections.abc import Container, Iterable, Iterator, Sequence
+from itertools import takewhile
 from types import AsyncGeneratorType, CellType, FrameType, GeneratorType, MethodType
 from typing import Any
 
+from osprotocol._foundation.packages import is_infrastructure
 from osprotocol._introspection.bytecode import last_before, line_of, reachable_after
 from osprotocol._introspection.handlers import finally_blocks, handlers_in, unwinding_at
-from osprotocol._introspection.stacks import Suspended, await_chain, is_hosting_frame, is_runtime_frame
+from osprotocol._introspection.stacks import Suspended, await_chain, is_hosting_frame, is_runtime_frame, module_of
 
 _MAX_ITERATOR_DEPTH = 4
 """How deep iterators inside iterators are searched for generators."""
@@ -94,18 +96,32 @@ def handles_cancel(coroutine: Any, *, by_spelling: bool) -> bool:
         coroutine: the suspended code.
         by_spelling: do not resolve the names in `except` clauses. See `_legacy/stops.py`.
     """
-    for suspended in await_chain(coroutine):
-        frame = suspended.frame
-        if is_runtime_frame(frame):
-            break  # what follows is the operation, and the function of its step
-        unwinding = unwinding_at(frame.f_code, frame.f_lasti)
-        handlers = (*unwinding.with_operation, *unwinding.without_operation)
-        if any(clauses.catch(asyncio.CancelledError, None if by_spelling else frame) for clauses in handlers):
-            return True
-        # Any `async with` block that is not known to be harmless may call an operation when it exits.
-        if unwinding.async_managers > _count_managers(suspended, _ASYNCIO_EXITS):
-            return True
-    return False
+    return any(_handles_cancel(suspended, by_spelling=by_spelling) for suspended in _down_to_operation(coroutine))
+
+
+def application_handles_cancel(coroutine: Any) -> bool:
+    """Return what `handles_cancel` does, but for the user's frames alone, and not those of an agent's framework.
+
+    A timeout that ends a run asks this. With a wrong False, it skips the handler.
+    """
+    own = (
+        suspended for suspended in _down_to_operation(coroutine) if not is_infrastructure(module_of(suspended.frame))
+    )
+    return any(_handles_cancel(suspended, by_spelling=False) for suspended in own)
+
+
+def _down_to_operation(coroutine: Any) -> Iterator[Suspended]:
+    return takewhile(lambda suspended: not is_runtime_frame(suspended.frame), await_chain(coroutine))
+
+
+def _handles_cancel(suspended: Suspended, *, by_spelling: bool) -> bool:
+    frame = suspended.frame
+    unwinding = unwinding_at(frame.f_code, frame.f_lasti)
+    handlers = (*unwinding.with_operation, *unwinding.without_operation)
+    if any(clauses.catch(asyncio.CancelledError, None if by_spelling else frame) for clauses in handlers):
+        return True
+    # Any `async with` block that is not known to be harmless may call an operation when it exits.
+    return unwinding.async_managers > _count_managers(suspended, _ASYNCIO_EXITS)
 
 
 def waits_with_timer(coroutine: Any) -> bool:

@@ -20,6 +20,8 @@ from osprotocol._values.json import decode_or
 Hold = Literal["expiry", "pause", "request", "timeout", "queue"]
 STORED_HOLDS = ("pause", "request")
 """The holds that keep a run from being ready. They last until somebody acts on the run or on an ancestor."""
+TIMEOUT_ACTOR = "timeout"
+"""The actor of the cancel that a run's timeout causes."""
 RESTORED = "restored"
 """The reason of the attention request that holds a run in a restored backup."""
 
@@ -46,6 +48,12 @@ def hold_reason_of(state: RunState, begins_at: int | None = None, *, is_queue_pa
 def is_overdue(state: RunState) -> bool:
     """Return whether the attempt has timed out, and will fail as soon as none of its threads is executing."""
     return state.timed_out and state.cancel != "cancelling" and parse_policy(state.policy).on_timeout == "fail"
+
+
+def is_cancelled_by_timeout(state: RunState) -> bool:
+    """Return whether the run's timeout has cancelled its code, so that the run fails after its cleanup."""
+    is_of_timeout = state.cancel == "cancelling" and state.cancel_by == TIMEOUT_ACTOR and state.timed_out
+    return bool(is_of_timeout) and parse_policy(state.policy).on_timeout == "fail"
 
 
 def attention_for(state: RunState, reason: str) -> RequestState | None:

@@ -8,10 +8,11 @@ computes the delay before a retry.
 from functools import lru_cache
 from typing import NamedTuple
 
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.state import RunState, Starters
 from osprotocol._values.json import decode, encode, reads_stored
 from osprotocol.protocol.budget import PARTS, Budget
-from osprotocol.protocol.cancel import Cancel
+from osprotocol.protocol.cancel import _UNSET_TIMEOUT_MS, Cancel
 from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.timeout import Timeout
@@ -37,7 +38,7 @@ class Policy(NamedTuple):
         timeout_ms, on_timeout, timeout_clock: from its `Timeout`.
         retry_attempts: how many attempts may follow the first, from its `Retry`.
         delay_ms, backoff, max_delay_ms, jitter: also from its `Retry`; see `backoff_us`.
-        cancel_reason, graceful, graceful_timeout_ms: from its `Cancel`.
+        cancel_reason, graceful, graceful_timeout_ms: from its `Cancel`. Read the last with `cleanup_limit_us`.
         runs, starts, per_ms: its `Quota`.
         budget_usd, budget_tokens: from its `Budget`.
         shares_budget: the budget of an ancestor limits it too.
@@ -57,7 +58,7 @@ class Policy(NamedTuple):
     jitter: float = 0.0
     cancel_reason: str | None = None
     graceful: bool = True
-    graceful_timeout_ms: int = 10_000
+    graceful_timeout_ms: int = _UNSET_TIMEOUT_MS
     runs: int | None = None
     starts: int | None = None
     per_ms: int = 0
@@ -102,9 +103,9 @@ def policy_text(
             jitter=retry.jitter,
         )
     if cancel is not None:
-        policy = policy._replace(
-            cancel_reason=cancel.reason, graceful=cancel.graceful, graceful_timeout_ms=cancel.graceful_timeout_ms
-        )
+        policy = policy._replace(cancel_reason=cancel.reason, graceful=cancel.graceful)
+        if cancel.graceful_timeout_ms is not None:
+            policy = policy._replace(graceful_timeout_ms=cancel.graceful_timeout_ms)
     if limit is not None:
         policy = policy._replace(runs=limit.runs, starts=limit.starts, per_ms=limit.per_ms)
     if budget is not None:
@@ -127,6 +128,12 @@ def parse_policy(text: str) -> Policy:
         return _DEFAULT
     fields = decode(text)
     return Policy(**{**fields, "starters": tuple(fields.get("starters", ()))})
+
+
+def cleanup_limit_us(run: RunState) -> int | None:
+    """Return the time that the program allows for a run's cleanup; None if it has set no limit."""
+    limit_ms = parse_policy(run.policy).graceful_timeout_ms
+    return limit_ms * US_PER_MS if limit_ms != _UNSET_TIMEOUT_MS or run.has_own_cleanup_timeout else None
 
 
 def starters_of(run: RunState) -> Starters:

@@ -128,7 +128,7 @@ class RunState:
             executing.
         paused_us: the total duration of its finished pauses, by which sleeps are extended.
         cancel: ``none``, ``asked`` (``before_cancel`` may still veto the cancel) or ``cancelling``.
-        cancel_deadline: when the cleanup after a cancel is cut off; None while that time does not count.
+        cancel_deadline: when the cleanup after a cancel is cut off; None without a limit, or while it does not count.
         judged: its workflow or its start has a ``before_cancel`` callback.
         deaths: how many workers in a row have died while they executed it.
         parent, parent_id, position, depth: for a child run, the key and id of its parent, its position in the parent's
@@ -154,7 +154,7 @@ class RunState:
             application's transaction, because it then applies after the commit.
         trace_context: the parent of its spans, or the cause of a trace that has not begun; see `_tracing.contexts`.
         format: the format that a worker must know to execute it; see `formats.py`. It only grows.
-        abandoned_step: the step whose abandoned thread keeps the run's slot under a limit.
+        abandoned_step: the step for whose abandoned thread the run waits, however long that takes.
         queue: the queue of workers that its start chose; None for the queue that the workers' code declares.
         expires_at: it is cancelled unless it has begun before then.
         keep_us: how long after its end workers delete it.
@@ -166,7 +166,7 @@ class RunState:
         active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock.py`.
         start_functions: JSON of the names of the deciding callbacks that its start passed, such as ``should_retry``.
         saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while a block rolls back. None after the run's end.
-        has_own_cleanup_timeout: its program has explicitly set a ``graceful_timeout_ms`` that equals the default.
+        has_own_cleanup_timeout: its program has set a ``graceful_timeout_ms`` of 10,000, which `policy` omits.
         has_unnamed_starter: Python code without ``by`` has started it, or the run from which it has its starters.
         requests: its open requests, and the request that closed last. This is not a column, and must stay the last
             field.

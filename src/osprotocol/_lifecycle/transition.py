@@ -303,8 +303,8 @@ def _status(state: RunState, is_held: bool) -> RunStatus:
 
 def _is_ready(state: RunState, is_held: bool) -> bool:
     """Return whether a worker may claim a run that has not ended and has no owner."""
-    # A cancel needs a worker even if the run is held: for the cleanup, or to call before_cancel.
-    if (state.cancel == "cancelling" and not state.open_requests) or (state.cancel == "asked" and not state.retry_at):
+    # `before_cancel` needs a worker even if the run is held.
+    if state.cancel == "asked" and not state.retry_at:
         return True
     if state.attempt == 0:
         # A new run also waits for its delayed start. If it has a limit (`line`), it waits for a slot (`placed_at`).

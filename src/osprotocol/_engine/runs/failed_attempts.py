@@ -10,7 +10,7 @@ makes the same call. Here, an *attempt* is one numbered try of the whole run (`R
 
 from collections.abc import Sequence
 
-from osprotocol._engine.runs import rollbacks
+from osprotocol._engine.runs import cleanups, rollbacks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Decision
 from osprotocol._runtime.replay.finished_cleanups import cleanup_warning, finished_cleanups
@@ -38,6 +38,23 @@ def record_failure(key: int, command: c.Fail, causes: Sequence[str], transaction
     return transaction.apply(key, command)
 
 
+def release_for_cleanup(key: int, command: c.Fail, transaction: Transaction) -> Decision:
+    """Release a run that was cancelled while its timeout rolled sagas back, so that its next pass cleans up.
+
+    That pass receives the cancel before the sagas, as it would between two attempts.
+    """
+    if not transaction.state(key).is_owned(command.epoch):
+        return transaction.apply(key, command)
+    planned = _prepare_retry(transaction, key, command, ())
+    if planned.retry and planned.forgotten:
+        return transaction.apply(key, planned)
+    # Setting the sagas aside would hide that their rollback is incomplete.
+    unfinished = c.UnfinishedCleanup("a rollback is incomplete, so no `finally` block has run")
+    decision = transaction.apply(key, c.EndCancelled(command.epoch, unfinished=unfinished, is_cut_off=True))
+    cleanups.report_unfinished(transaction, [decision.state])
+    return decision
+
+
 def _prepare_retry(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:
     """Return the command with the plan for an automatic retry.
 
@@ -51,6 +68,8 @@ def _prepare_retry(transaction: Transaction, key: int, command: c.Fail, causes: 
         plan = plan_retry(history, causes, is_automatic=True)
     if (obstacle := rollbacks.obstacle_to_retry(transaction, history, plan)) is not None:
         text = f"the run is not retried because {obstacle}"
+        if command.is_timeout:
+            text += ". Its `finally` blocks have not run"
         transaction.log(LogRow(key, transaction.now, "error", text, transaction.state(key).attempt))
         return command._replace(retry=False)
     _prepare_records(transaction, key, history, plan)

@@ -99,7 +99,7 @@ def may_reject_retry(transaction: Transaction, state: RunState) -> bool:
     cancelled or continued. Any new reason has to be added here too. A retry or fork may have inherited the records of
     its source's children, so the sources are checked as well.
     """
-    if state.status is RunStatus.CANCELLED or state.cancel != "none":
+    if state.status is RunStatus.CANCELLED or state.cancel != "none" or state.timed_out:
         return True
     run: RunState | None = state
     while run is not None:

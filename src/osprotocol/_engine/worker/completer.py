@@ -1,11 +1,10 @@
-"""`Completer`, which records how an attempt ends: a result, a failure or retry, a new chapter, a timeout or a cancel.
+"""`Completer`, which records how an attempt ends: a result, a failure or retry, a new chapter or a cancel.
 
 It calls the user's functions that have a say, such as ``should_retry``, and sends the lifecycle command, which
 `_lifecycle/completion.py` decides. If that commit fails, the run is released, and a later pass reaches the same end
 again. `Worker` calls one of these:
 
 - `end_with_result` or `end_with_error`, when the workflow's function has returned or raised.
-- `apply_timeout`, when the run's timeout is due.
 - `consult_before_cancel`, when a cancel needs the consent of ``before_cancel``.
 - `end_cut_off`, when a cancelled run that was *halted* has rolled back. Halted code has run out of time inside a saga:
   it starts nothing more, and only the saga's undos still execute.
@@ -18,7 +17,7 @@ code raised has none. `attempt.eviction.leave(None)` unwinds the code without a 
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -32,20 +31,16 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.completion import cut_off_problem
-from osprotocol._lifecycle.formats import SAGAS
-from osprotocol._lifecycle.holds import is_overdue
+from osprotocol._lifecycle.completion import cut_off_problem, timeout_error
+from osprotocol._lifecycle.holds import is_cancelled_by_timeout
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
-from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.core.pools.checkpoints import delete_leftovers
 from osprotocol._runtime.failures import error_info, failed_items_of, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.requests.denials import cancel_reason_for, ending_with
-from osprotocol._runtime.operations.steps.abandoned_threads import report_running_steps
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind
@@ -62,11 +57,10 @@ from osprotocol.errors import (
     WorkflowDefinitionError,
 )
 from osprotocol.protocol.retry import RetryLater
-lazy from osprotocol._runtime.operations.sagas.supervisor import supervisor_of
 
 
 class Completer:
-    """Turns the end of an attempt, a timeout or a cancel request into the command that records it.
+    """Turns the end of an attempt or a cancel request into the command that records it.
 
     Attributes:
         errors_by_run: the exception of each failure that is being committed, by run key. The failure's alert reads it.
@@ -150,14 +144,14 @@ class Completer:
             failure = error = _misplaced_pause_error(attempt, error)
         is_retryable = None  # It stays None unless it is needed here, because asking may call ``should_retry``.
         if replayed := replayed_failures(attempt, error):
-            is_retryable = await self._is_retryable(attempt, failure)
+            is_retryable = await self.is_retryable(attempt, failure)
             if is_retryable and await self._plan_again(attempt, failure, replayed):
                 return
             if not is_retryable:
                 first, *_ = replayed.values()
                 text = f"this retry has only replayed the failure of {first.description}, which is not retryable"
                 attempt.claim.warn_once(f"{text}; another retry by hand executes that work")
-        command = await self._build_fail_command(attempt, failure, is_retryable)
+        command = await self.build_fail_command(attempt, failure, is_retryable)
         self.errors_by_run[attempt.claim.key] = error
         self._finish(attempt, command, causes)
 
@@ -193,19 +187,18 @@ class Completer:
             # This also notes an error of the cleanup for `unfinished_cleanup`, which is read below.
             is_of_cleanup = cancellation.note_error(error)
             subject = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
-            self._log_error(attempt, subject, error)
+            self.log_error(attempt, subject, error)
         # The cancel was waiting for a `finally` block or the like to finish.
         elif attempt.barrier.is_cancel_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
+        if is_cancelled_by_timeout(claim.state):
+            self.errors_by_run[claim.key] = timeout_error(claim.state)
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished_cleanup))
 
     def end_cut_off(self, attempt: Attempt) -> None:
         """End a cancelled run whose code was halted, so that its only cleanup was the undos of its sagas."""
         claim = attempt.claim
-        policy = parse_policy(claim.state.policy)
-        # A timeout that fails the run executes no other cleanup anyway, so none is reported as unfinished.
-        has_timed_out = claim.state.timed_out and policy.on_timeout == "fail"
-        unfinished = None if has_timed_out else cut_off_problem(policy)
+        unfinished = cut_off_problem(parse_policy(claim.state.policy))
         attempt.eviction.leave(None)
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=unfinished, is_cut_off=True))
 
@@ -274,14 +267,14 @@ class Completer:
         else:
             attempt.write_buffer.send_last(command, done)
 
-    def _log_error(self, attempt: Attempt, subject: str, error: Exception) -> None:
+    def log_error(self, attempt: Attempt, subject: str, error: Exception) -> None:
         """Write an error to the run's log, even if the log is full. `subject` names what has failed."""
         text = with_items(f"{subject} failed: {summary_of(error)}", failed_items_of(error))
         trace = traceback_of(error, include_recorded=False)
         # None: the line belongs to no step.
         self._logs.add(attempt.claim, "error", text, None, {"traceback": trace} if trace else {}, always=True)
 
-    async def _is_retryable(self, attempt: Attempt, error: Exception) -> bool:
+    async def is_retryable(self, attempt: Attempt, error: Exception) -> bool:
         """Return whether an error is worth another attempt, however many are left. This may call ``should_retry``.
 
         A ``should_retry`` that raises counts as False.
@@ -296,10 +289,10 @@ class Completer:
         claim = attempt.claim
         return bool(await self._callbacks.call_back(claim.key, "should_retry", should_retry, error, run=claim.state))
 
-    async def _build_fail_command(self, attempt: Attempt, error: Exception, is_retryable: bool | None = None) -> c.Fail:
+    async def build_fail_command(self, attempt: Attempt, error: Exception, is_retryable: bool | None = None) -> c.Fail:
         """Log an error, call the retry callbacks, and return the command that fails or retries the attempt.
 
-        Pass `is_retryable` if `_is_retryable` was called already, so that ``should_retry`` is not called twice.
+        Pass `is_retryable` if `is_retryable` was called already, so that ``should_retry`` is not called twice.
         """
         claim = attempt.claim
         # `retry_attempts` counts the retries, and `attempt` counts from 1. So with 2 retries, attempt 3 is the last.
@@ -307,9 +300,9 @@ class Completer:
         if isinstance(error, RetryLater):
             # The error's text, which is logged next, says so if no retries are left.
             error._is_last = not has_attempts_left
-        self._log_error(attempt, f"attempt {claim.state.attempt}", error)
+        self.log_error(attempt, f"attempt {claim.state.attempt}", error)
         if has_attempts_left and is_retryable is None:
-            is_retryable = await self._is_retryable(attempt, error)
+            is_retryable = await self.is_retryable(attempt, error)
         will_retry = has_attempts_left and bool(is_retryable)
         if will_retry and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
             await self._callbacks.call_back(
@@ -344,114 +337,6 @@ class Completer:
         attempt.write_buffer.send(
             c.ResolveCancel(attempt.claim.epoch, is_vetoed), attempt.cancellation.on_verdict_committed
         )
-
-    async def apply_timeout(self, attempt: Attempt) -> None:
-        """Apply the run's timeout policy if its time is up: fail the attempt, cancel the run, or only notify.
-
-        ``on_timeout_callback`` is queued once the timeout is committed.
-        """
-        state = attempt.claim.state
-        due_at, now = timeout_at(state), self._host.clock.now()
-        # An overdue attempt has recorded its timeout earlier, and has yet to fail for it.
-        is_due = is_overdue(state) or (due_at is not None and due_at <= now)
-        if not is_due or attempt.claim.is_over or "timeout" in attempt.eviction.pending_verdicts:
-            return
-        policy = parse_policy(state.policy)
-        if policy.on_timeout == "fail" and _halt_for_rollback(attempt):
-            return
-        # Until `on_recorded`, the test above keeps the timeout from being applied twice.
-        attempt.eviction.set_verdict_pending("timeout", True)
-        callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
-
-        def on_recorded(operation: Operation) -> None:
-            attempt.eviction.set_verdict_pending("timeout", False)
-            if operation.error is not None:
-                attempt.claim.lose(operation.error)
-            elif callback is not None:
-                self._callbacks.enqueue(attempt.claim.id, attempt.claim.key, "on_timeout_callback", callback)
-
-        if policy.on_timeout == "fail":
-            await self._fail_for_timeout(attempt, on_recorded)
-            return
-        # The remaining policies record the timeout, and then either cancel the run or let it continue.
-        attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")
-
-        def record_timeout(transaction: Transaction) -> Any:
-            decision = transaction.apply(attempt.claim.key, c.RecordTimeout(attempt.claim.epoch))
-            if policy.on_timeout == "cancel":
-                reason = f"timed out after {policy.timeout_ms} ms"
-                # "timeout" is the actor. None leaves it to the run's options whether the cancel is graceful.
-                transaction.apply(attempt.claim.key, c.Cancel("timeout", reason, None))
-            return decision
-
-        attempt.write_buffer.transact(record_timeout, on_recorded)
-
-    async def _fail_for_timeout(self, attempt: Attempt, on_recorded: Callable[[Operation], None]) -> None:
-        """Stop the steps of an attempt that has timed out, and fail the attempt. `on_recorded` gets the outcome.
-
-        The run may be cancelled or lost during each wait here, and the attempt is then not failed.
-        """
-        # Put the running steps in the journal at once, because they are about to be cut off.
-        self._host.running.record_now(self._host.running.of_run(attempt.claim.key))
-        # A thread cannot be stopped. Under a concurrency limit, the run keeps its slot until its threads have ended.
-        if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
-            for step in self._host.running.of_run(attempt.claim.key):
-                step.stop()
-            await attempt.cancellation.wait_for_threads_after_timeout()
-            if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
-                return
-        # The process pool knows an attempt by its barrier.
-        await self._host.processes.stop_steps_of([attempt.barrier])
-        timeout_ms = parse_policy(attempt.claim.state.policy).timeout_ms or 0
-        error = RunTimedOutError(attempt.claim.id, timeout_ms, attempt.claim.state.attempt)
-        command = await self._build_fail_command(attempt, error)
-        is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.barrier.is_paused
-        if is_cleaning_up or attempt.claim.is_over:
-            return
-        self._logs.flush()
-        # Readers of the stream must drop the output of the steps that are cut off.
-        for parts in [step.parts for step in self._host.running.of_run(attempt.claim.key) if step.parts]:
-            self._host.running.parts.discard(parts)
-        _unwind_and_fail(attempt, command._replace(is_timeout=True), on_recorded)
-
-
-def _unwind_and_fail(attempt: Attempt, command: c.Fail, done: Callable[[Operation], None]) -> None:
-    """Unwind the code and fail the attempt. Its retry keeps all recorded results, unless a saga has rolled back."""
-    report_running_steps(attempt)
-    if not _uses_sagas(attempt):
-        attempt.eviction.leave(command, done)
-        return
-    attempt.eviction.leave(None)
-    # A timeout has no causes. `record_failure` plans the retry, which a rolled-back saga needs.
-    attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, ()), done)
-
-
-def _uses_sagas(attempt: Attempt) -> bool:
-    """Return whether this pass has entered a saga, or an earlier one may have, which raises the run's format."""
-    return attempt.sagas is not None or attempt.claim.state.format >= SAGAS
-
-
-def _halt_for_rollback(attempt: Attempt) -> bool:
-    """Halt an attempt that has timed out inside `ctx.saga`, so that the saga rolls back.
-
-    Returns:
-        Whether the failure must wait. `Worker.end_halted` checks the timeout again after the rollback.
-    """
-    if not _uses_sagas(attempt):
-        return False
-    if attempt.claim.phase is Phase.LOADING:
-        return True  # The timeout is checked again once the journal has been read.
-    # A replay that is still under way will enter the saga that the journal shows as open.
-    may_reach_saga = not attempt.cursor.is_caught_up and attempt.history.has_open_saga
-    is_in_saga = attempt.sagas is not None and attempt.sagas.has_open_block
-    if not (may_reach_saga or is_in_saga):
-        return False
-    if not (attempt.barrier.is_halted or attempt.claim.state.timed_out):
-        attempt.write_buffer.send(c.RecordTimeout(attempt.claim.epoch))
-    supervisor_of(attempt).halt("timeout")
-    # Let the attempt act on the halt.
-    attempt.pump()
-    return True
 
 
 def _misplaced_pause_error(attempt: Attempt, request: RetryLater) -> Exception:

@@ -40,6 +40,7 @@ from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.parent_clocks import ParentClocks
 from osprotocol._engine.worker.step_limits import StepLimits
 from osprotocol._engine.worker.tasks import BackgroundTasks
+from osprotocol._engine.worker.timeouts import Timeouts
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock
@@ -170,6 +171,7 @@ class Worker:
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
+        self._timeouts = Timeouts(self, logs, self.callbacks, self._completer)
         self.errors_by_run = self._completer.errors_by_run
         self._lingering: dict[Claim, Eviction] = {}
         """The attempts that only wait, and so have no slot. The one that has waited longest is first."""
@@ -317,10 +319,16 @@ class Worker:
         Such an attempt was *halted*: its code starts nothing more. The time was that of a cancel's cleanup, or the
         run's timeout.
         """
-        if attempt.claim.state.cancel == "cancelling":
+        if attempt.claim.state.cancel != "cancelling":
+            self.check_timeout(attempt)
+        elif attempt.cancellation.is_delivered:
             self._completer.end_cut_off(attempt)
         else:
-            self.check_timeout(attempt)
+            self._timeouts.release_for_cleanup(attempt)
+
+    def restart_steps(self, attempt: Attempt) -> None:
+        """Stop the executing steps of an attempt, and release its run so that they begin again."""
+        self.tasks.spawn(self._timeouts.restart_steps(attempt))
 
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unwind the code of an attempt, and end the attempt with an error."""
@@ -463,7 +471,7 @@ class Worker:
             is_due = due_at <= self.clock.now() and await self.parent_clocks.confirm_timeout(state.key)
             if not is_due:
                 return
-        await self._completer.apply_timeout(attempt)
+        await self._timeouts.apply(attempt)
 
     # -------------------------------------------------------------- distribution
 

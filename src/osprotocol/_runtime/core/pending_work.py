@@ -127,11 +127,13 @@ class PendingWork:
         return self.has_work_in_flight or self.has_ready_work or not self.has_seen_outcomes or self._has_to_end()
 
     def _has_to_end(self) -> bool:
-        """Return whether the attempt is halted or out of time, and has no rollback to wait for.
+        """Return whether the attempt has a cancel to deliver, or is halted or out of time without a rollback.
 
         A *halted* attempt may only run the undos of its sagas. No timer would wake such a run, so it has to be claimed
         again in order to end.
         """
+        if self._barrier.is_cancel_pending and not self._barrier.is_cancel_held_back:
+            return True
         if not (self._barrier.is_halted or is_overdue(self._scheduler.claim.state)):
             return False
         return not any(branch.rolls_back for branch in self._scheduler.branches.values())

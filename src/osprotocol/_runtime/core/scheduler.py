@@ -67,12 +67,8 @@ class Scheduler:
             gets the changes of that commit, by run key.
         deliveries: the outcomes that are in the journal and wait for their turn, as pairs of a wait and its value. It
             is None until the first is queued.
-        queued_for_limits: the branches that wait for a slot under a step's limit. Such a wait has no timer and no
-            request. It is None until the first branch waits.
         pacer: resumes many branches in batches; None unless `pace` has actions left.
     """
-
-    queued_for_limits: set[Branch] | None = None
 
     def __init__(self, claim: Claim, pump: Callable[[], None]) -> None:
         self.claim, self.loop, self.pump = claim, claim.owner.loop, pump
@@ -205,16 +201,6 @@ class Scheduler:
             then(*arguments)
 
         return end
-
-    @contextmanager
-    def waiting_for_limit(self, branch: Branch) -> Iterator[None]:
-        """Count a branch among `queued_for_limits` for this block."""
-        queued = self.queued_for_limits = self.queued_for_limits or set()
-        queued.add(branch)
-        try:
-            yield
-        finally:
-            queued.remove(branch)
 
     @contextmanager
     def outcomes_held(self) -> Iterator[None]:

@@ -82,7 +82,7 @@ class CancelShield(Protocol):
         """Return whether the current operation of a branch is part of a cleanup."""
 
     def is_needed(self) -> bool:
-        """Return whether some cleanup can still make progress in the time that is left."""
+        """Return whether some cleanup can still make progress."""
 
 
 class StartBarrier:
@@ -164,7 +164,7 @@ class StartBarrier:
     def set_interrupted(self, is_interrupted: bool) -> None:
         """Hold the run after Ctrl-C, or let it continue.
 
-        A run that is cancelling is not held, because its cleanup has a deadline.
+        A run that is cancelling is not held, so that its cleanup finishes.
         """
         self.hold("interrupt", is_interrupted and self._claim.state.cancel != "cancelling")
 

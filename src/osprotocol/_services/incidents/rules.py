@@ -96,7 +96,7 @@ _REPORT_BY_TALLY_KIND: Final[dict[TallyKind, _TallyReport]] = {
     ),
     "cleanup": _TallyReport(
         "{cleanups} of {name} did not finish",
-        "find them with 'osp list --status cancelled --text cleanup', and do the rest by hand",
+        "find them with 'osp list --text cleanup', and do the rest by hand",
         warning_count=1,
     ),
     "callback": _TallyReport(

@@ -26,6 +26,7 @@ from osprotocol._introspection.cleanup import is_in_cleanup
 from osprotocol._introspection.stacks import frames_of_branch
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAGAS
+from osprotocol._lifecycle.holds import is_cancelled_by_timeout
 from osprotocol._lifecycle.positions import host_of, next_position
 from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED, Cause
 from osprotocol._runtime.calls.describe import Arguments, DescribedStep, OperationCall, copy_arguments, unwrap_partial
@@ -302,7 +303,7 @@ class EmbeddedSaga(Saga):
     def _cause_of(self, error: BaseException) -> Cause:
         """Return the cause to record for the rollback that `error` starts."""
         if self._attempt.cancellation.is_delivered:
-            return "cancel"
+            return "timeout" if is_cancelled_by_timeout(self._attempt.claim.state) else "cancel"
         is_stopped = isinstance(error, asyncio.CancelledError) and self._branch.is_cleaning_up
         return "stop" if is_stopped else "error"
 
