@@ -27,10 +27,10 @@ from itertools import takewhile
 from types import AsyncGeneratorType, CellType, FrameType, GeneratorType, MethodType
 from typing import Any
 
-from osprotocol._foundation.packages import is_infrastructure
+from osprotocol._foundation.packages import is_infrastructure, module_of
 from osprotocol._introspection.bytecode import last_before, line_of, reachable_after
 from osprotocol._introspection.handlers import finally_blocks, handlers_in, unwinding_at
-from osprotocol._introspection.stacks import Suspended, await_chain, is_hosting_frame, is_runtime_frame, module_of
+from osprotocol._introspection.stacks import Suspended, await_chain, is_hosting_frame, is_runtime_frame
 
 _MAX_ITERATOR_DEPTH = 4
 """How deep iterators inside iterators are searched for generators."""

@@ -19,7 +19,6 @@ from osprotocol._lifecycle.completion import timeout_error
 from osprotocol._lifecycle.formats import SAGAS, SCOPES
 from osprotocol._lifecycle.holds import TIMEOUT_ACTOR, is_overdue
 from osprotocol._lifecycle.policy import cleanup_limit_us, parse_policy
-from osprotocol._lifecycle.state import Decision
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.phases import Phase
@@ -156,20 +155,18 @@ class Timeouts:
         attempt.eviction.park_now()
 
 
-def _record_timeout(key: int, epoch: int, transaction: Transaction) -> Decision:
+def _record_timeout(key: int, epoch: int, transaction: Transaction) -> None:
     """Record a run's timeout, and cancel its code unless the run is to continue."""
     state = transaction.state(key)
     policy = parse_policy(state.policy)
+    if not state.timed_out:
+        transaction.apply(key, c.RecordTimeout(epoch))
     cancel = c.Cancel(TIMEOUT_ACTOR, f"timed out after {policy.timeout_ms} ms")
-    if policy.on_timeout == "fail":
-        # Keep workers of 0.6.0 away, which would end the run as cancelled.
-        decision = transaction.apply(key, c.RequireFormat(epoch, SCOPES))
-        cancel = cancel._replace(graceful=True, following=True)  # `following` bypasses ``before_cancel``.
-    if policy.on_timeout != "fail" or not state.timed_out:
-        decision = transaction.apply(key, c.RecordTimeout(epoch))
-    if policy.on_timeout != "continue":
+    if policy.on_timeout == "cancel":
         transaction.apply(key, cancel)
-    return decision
+    elif policy.on_timeout == "fail":
+        transaction.apply(key, c.RequireFormat(epoch, SCOPES))  # A worker of 0.6.0 would end the run as cancelled.
+        transaction.apply(key, cancel._replace(graceful=True, following=True))  # This bypasses ``before_cancel``.
 
 
 def _may_have_cleanup(attempt: Attempt) -> bool:
