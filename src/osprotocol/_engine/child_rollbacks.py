@@ -60,6 +60,6 @@ async def _wait_for_end(engine: EmbeddedEngine, key: int) -> bool:
 
 
 def _snapshot_if_unfinished(key: int, reader: Reader) -> RunSnapshot | None:
-    """Return the snapshot of a run; None if the run has ended or was deleted."""
+    """Return the snapshot of a run; None if the run has ended or was deleted. A slow rollback is worth waiting for."""
     state = reader.load(key)
-    return None if state is None or state.is_final else read_snapshot(reader, state)
+    return None if state is None or state.is_final else read_snapshot(reader, state, reports_slow_cleanup=False)

@@ -563,6 +563,7 @@ class PostgresStore(Follower):
 
     def _new_reader(self, connect: Callable[[], Connection]) -> PostgresReader:
         reader = PostgresReader(self.address.display_url, connect, self.watermark, self._replication, self.check_usable)
+        reader.clock = self.clock
         self._readers.append(reader)
         return reader
 

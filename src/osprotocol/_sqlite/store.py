@@ -182,6 +182,7 @@ class SqliteStore:
                 warn_of_restate_copy(connection, path)
                 self._files = FileCheck(path, self.locks.path)
                 self.loop_reader = SqliteReader(path, open_reader(path, vfs=vfs), self.locks, self.check_usable)
+                self.loop_reader.clock = clock
                 with closed_on_error(self.loop_reader.connection):
                     self._write_connection = connection
                     self._collect_changes(connection)
@@ -558,6 +559,7 @@ class SqliteStore:
         """
         self.check_usable()
         reader = SqliteReader(self.path, open_reader(self.path, vfs=self._vfs), self.locks)
+        reader.clock = self.clock
         reader.connection.set_progress_handler(is_abandoned, _PROGRESS_INTERVAL)
         self.readers.append(reader)
         return reader

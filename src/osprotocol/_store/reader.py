@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
+from osprotocol._foundation.clock import Clock, SystemClock
 from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunState
 from osprotocol._store.rows import checksum, event_in_journal_row, event_of_row, run_of_row
 from osprotocol._values.json import digest as digest_of
@@ -44,6 +45,8 @@ class Unfetched(BaseException):
 class Reader(ABC):
     """A read-only connection that runs named queries, for one thread at a time. Each store has its own subclass."""
 
+    clock: Clock = SystemClock()
+    """The clock of the store that opened the reader, for views that depend on the time."""
     server = ""
     """Identifies the server that answered the last query. After a failover, events may be gone and their ids reused."""
     is_shared = False

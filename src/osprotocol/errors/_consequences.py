@@ -38,6 +38,8 @@ ACCEPT_AFTER_CRASH: Final = (
 CONTINUE: Final = "steps without a recorded result then run, even if they have run before"
 """For continuing a run whose steps were interrupted, for example by crashes or by the restore of a backup."""
 BACKFILL: Final = "a backfill uses today's rule, so it repeats periods that ran at other times under an earlier one"
+FORCE: Final = "force skips the rest of the cleanup"
+"""For a forced cancel of a run that is cleaning up, outside a saga."""
 FORCE_IN_SAGA: Final = "force skips all remaining undos, and the run cannot be retried"
 """For a forced cancel of a run that is in a saga."""
 RETRY_SAGA: Final = "all steps of the saga run again, with new idempotency keys"

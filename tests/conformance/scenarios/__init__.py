@@ -50,6 +50,7 @@ _FILES = (
     "remedies",
     "cleanup",
     "held_cleanup",
+    "slow_cleanups",
     "cleanup_limits",
     "timeout",
     "parent_timeouts",

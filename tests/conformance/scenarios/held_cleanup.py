@@ -50,6 +50,14 @@ async def a_cleanup_waits_for_matching_code(h):
     assert (await h.status(execution), h.ledger) == ("cancelled", ["typo", "refund"])
 
 
+@scenario(5, CRASH, CLOCK)
+async def a_cleanup_that_needs_attention_is_not_also_stuck(h):
+    """Its request already says why it waits."""
+    execution = await _cancelled_after_deploy(h)
+    await h.advance(60)
+    assert (await execution.refresh()).snapshot.stuck is None
+
+
 @scenario(5, CRASH)
 async def an_accepted_record_lets_the_cleanup_run(h):
     """A run with a `before_cancel` gets its verdict first, and then asks once."""

@@ -14,6 +14,7 @@ from typing import Any
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views.events import waits_of_descendants, wire_event_or_damage
 from osprotocol._engine.views.holds import describe_held_slots, describe_queue_pause
+from osprotocol._engine.views.slow_cleanups import describe_slow_cleanup
 from osprotocol._engine.views.step_limits import describe_abandoned_threads, limit_waits_of, wire_wait
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
 from osprotocol._foundation.clock import to_datetime
@@ -138,7 +139,7 @@ def with_whole_value[H: Holder](reader: Reader, holder: H) -> H:
         return with_damage(holder, damage)
 
 
-def read_snapshot(reader: Reader, state: RunState) -> RunSnapshot:
+def read_snapshot(reader: Reader, state: RunState, *, reports_slow_cleanup: bool = True) -> RunSnapshot:
     """Return the full snapshot of a run, including its worker, its waits and why it is stuck.
 
     For a damaged run, return a snapshot of what is readable.
@@ -151,10 +152,13 @@ def read_snapshot(reader: Reader, state: RunState) -> RunSnapshot:
     try:
         # These are the waits of the run's steps for their own limits.
         limit_waits = limit_waits_of(reader, state)
+        stuck = _why_stuck(reader, state) or describe_abandoned_threads(reader, limit_waits)
+        if stuck is None and state.cancel == "cancelling" and reports_slow_cleanup:
+            stuck = describe_slow_cleanup(reader, state, reader.clock.now())
         return snapshot_of(
             state,
             worker=_worker_name(reader, state.owner),
-            stuck=_why_stuck(reader, state) or describe_abandoned_threads(reader, limit_waits),
+            stuck=stuck,
             child_waits=(
                 *waits_of_descendants(reader, state),
                 *waiting_for_slot(reader, state),
@@ -200,8 +204,8 @@ def _why_stuck(reader: Reader, state: RunState) -> str | None:
 
     If a text names another run, `runs_named_in` in `holds.py` must find its id, or restricted viewers will see it.
     """
-    # A step was given up, but its thread still executes, and keeps the run's slot under a limit.
-    if state.abandoned_step is not None and state.owner is not None:
+    waits_for_thread = state.abandoned_step is not None and state.owner is not None
+    if waits_for_thread and (state.cancel != "cancelling" or _keeps_slot(reader, state)):
         return _describe_abandoned_thread(state)
     if state.ready_at is not None or state.executing:
         # Each worker lists its starved runs in its row; see `_engine/worker/starvation.py`.
@@ -239,6 +243,14 @@ def _why_unclaimed(reader: Reader, state: RunState) -> str | None:
         f"no running worker has workflow {name!r}; start one with 'osp worker TARGET'. If you renamed the function, "
         f"write @workflow(name={name!r}) or @task(name={name!r})"
     )
+
+
+def _keeps_slot(reader: Reader, state: RunState) -> bool:
+    """Return whether a run or one of its ancestors has a slot under a concurrency limit."""
+    if state.line is not None and admission.Quotas(reader.rows_for_display).of(state).runs is not None:
+        return True
+    parent = None if state.parent is None else reader.load(state.parent)
+    return parent is not None and _keeps_slot(reader, parent)
 
 
 def _describe_abandoned_thread(state: RunState) -> str:

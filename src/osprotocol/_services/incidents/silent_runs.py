@@ -12,20 +12,13 @@ from math import inf
 from typing import Final, NamedTuple
 
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S, read_buckets
+from osprotocol._engine.views.running_steps import MAX_SEARCHED_EVENTS, UNKNOWN_STEP, read_running_steps
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._values.json import decode_or
-from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING
 
 SILENT_US: Final = 60 * US_PER_S
 """How long a run must have recorded nothing to count as silent."""
-_TIMEOUT_KEYS: Final = frozenset(("timeoutMs", "idleTimeoutMs"))
-"""The keys that a step's entry in a `STEPS_RUNNING` event has if the step has a timeout."""
-_MAX_SEARCHED_EVENTS: Final = 100
-"""How many of a run's newest events are searched for its running steps."""
-_UNKNOWN_STEP: Final = ""
-"""The name of a running step that those events do not reach."""
 _SAMPLED_RUNS: Final = 20
 _USUAL_PERCENTILE: Final = 0.999
 """The percentile of run durations that counts as usual.
@@ -57,17 +50,15 @@ class SilentRun(NamedTuple):
 def read_silent_runs(reader: Reader, now: int, worker_ids: Collection[str]) -> list[SilentRun]:
     """Return the silent runs that the workers with these ids hold. A run without a running step is left out."""
     rows = reader.rows_for_display("silent_runs", (now - SILENT_US,))
-    reader.prefetch("last_events", ((key, _MAX_SEARCHED_EVENTS) for key, *_ in rows))
+    reader.prefetch("last_events", ((key, MAX_SEARCHED_EVENTS) for key, *_ in rows))
     # Each run, still without its step and usual duration, is paired with whether each running step has a timeout.
     runs_with_steps: list[tuple[SilentRun, dict[str, bool]]] = []
     for key, run_id, workflow, worker, abandoned_step, saga, recorded_at, saved_at in rows:
         if worker not in worker_ids:
             continue
-        run = SilentRun(
-            run_id, workflow, step=_UNKNOWN_STEP, since=max(recorded_at, saved_at), usual_us=None, saga=saga
-        )
+        run = SilentRun(run_id, workflow, step=UNKNOWN_STEP, since=max(recorded_at, saved_at), usual_us=None, saga=saga)
         # An abandoned step's thread still holds the run's slot under a limit, and no timeout will end it.
-        has_timeout_by_step = {abandoned_step: False} if abandoned_step else _running_steps(reader, key)
+        has_timeout_by_step = {abandoned_step: False} if abandoned_step else read_running_steps(reader, key)
         runs_with_steps.append((run, has_timeout_by_step))
 
     # A task's only step has the task's name, and needs no sample.
@@ -98,33 +89,6 @@ def _slowest_step(usual_us_by_step: dict[str, int | None]) -> str:
         return inf if usual_us is None else usual_us
 
     return max(usual_us_by_step, key=usual_or_infinite)
-
-
-def _running_steps(reader: Reader, run_key: int) -> dict[str, bool]:
-    """Return the names of a run's running steps, each with whether the step has a timeout.
-
-    The events are read newest first, so a step's end is seen before the `STEPS_RUNNING` event that lists the step. The
-    search stops at an event after which no earlier step can be running. If `_MAX_SEARCHED_EVENTS` events are not enough
-    to know, the result is only `_UNKNOWN_STEP`.
-    """
-    events = reader.rows_for_display("last_events", (run_key, _MAX_SEARCHED_EVENTS))
-    ended_positions: set[str] = set()
-    has_timeout_by_step: dict[str, bool] = {}
-    for event_type, position, value in events:
-        if event_type in STEPS_OVER:
-            return has_timeout_by_step
-        if event_type == STEPS_RUNNING:
-            steps = decode_or(value, dict, {}).get("steps", ())
-            has_timeout_by_step |= {
-                step["name"]: not _TIMEOUT_KEYS.isdisjoint(step) for step in steps if step["key"] not in ended_positions
-            }
-        # A step records its spending while it still runs. Any other event at its position means that it has ended.
-        elif event_type != "step.spent":
-            ended_positions.add(position)
-    may_have_older_events = len(events) >= _MAX_SEARCHED_EVENTS
-    if may_have_older_events and not has_timeout_by_step:
-        return {_UNKNOWN_STEP: False}
-    return has_timeout_by_step
 
 
 def _longest_steps(reader: Reader, workflow: str) -> dict[str, int]:

@@ -92,7 +92,7 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
     if run.error is not None:
         return RowDetail(run.error.message, is_bad=True)
     # A rollback may retry or ask a person even after a cancel, so this check precedes that for cancelling.
-    if is_rolling_back(run):
+    if is_rolling_back(run) or run.stuck:
         return _detail_of_unfinished(run)
     if run.status.is_final or run.cancelling:
         return RowDetail(run.cancel_reason or "")
