@@ -10,7 +10,7 @@ from osprotocol._postgres.reads.reader import PostgresReader
 from tests.postgres.harness import connect_shared, new_schema
 from tests.server.incidents import FACTS, check_pages_do_not_read_history
 from tests.server.security.world import world
-from tests.services.incidents import facts
+from tests.services.incidents import facts, slow_cleanups
 
 
 @pytest.mark.parametrize("fact", FACTS)
@@ -19,7 +19,7 @@ async def test_on_postgres(server, fact):
         await fact(made)
 
 
-@pytest.mark.parametrize("fact", facts.FACTS)
+@pytest.mark.parametrize("fact", [*facts.FACTS, *slow_cleanups.FACTS])
 async def test_the_list_of_incidents(server, fact):
     async with facts.on_call(connect_shared(f"{server.url}?schema={new_schema()}", queues="default")) as it:
         await fact(it)

@@ -33,6 +33,7 @@ ALLOWED_SCANS = {
     "count_by_chosen_queue": "likewise",
     "waiting_in_queue": "likewise",
     "retrying_runs": "likewise",
+    "slow_cleanups": "likewise",
     "limited_steps": "likewise",
     "count_runs_of_workflow": "likewise",
     "find_ids_by_ending": "only the index of ids, in a thread, when a person has typed a short id",

@@ -20,6 +20,7 @@ from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.peers import Peer, starved_runs_in
 from osprotocol._services.incidents.silent_runs import SILENT_US, SilentRun, read_silent_runs
+from osprotocol._services.incidents.slow_cleanups import SlowCleanup, read_slow_cleanups, slow_cleanups_query
 from osprotocol._services.notifications.outbox import Pace, pace_by_address
 from osprotocol._services.notifications.recipients import CHANNELS_SETTING, Recipients
 from osprotocol._services.webhooks.endpoints import read_all_webhooks
@@ -91,6 +92,7 @@ class HealthSnapshot:
         deadlocks: the cycles of runs that wait for each other's slots under limits.
         jammed_runs: the runs that a worker has reported as blocking each other, each with the worker's explanation.
         silences: the runs whose steps have recorded nothing for a while.
+        slow_cleanups: the runs that have been cancelling for a minute, for a cause that no other fact shows.
         shortages: the open requests that too few people can answer.
         losses: counts of the stored runs that failed, expired or timed out in the last hour and were not retried.
         tallies: counts of the recent failures that have no row of their own; see `_store/tallies.py`.
@@ -108,6 +110,7 @@ class HealthSnapshot:
     deadlocks: Sequence[tuple[SlotHolder, ...]] = ()
     jammed_runs: Sequence[tuple[RunState, str]] = ()
     silences: Sequence[SilentRun] = ()
+    slow_cleanups: Sequence[SlowCleanup] = ()
     shortages: Sequence[Shortage] = ()
     losses: Sequence[Tally] = ()
     tallies: Sequence[Tally] = ()
@@ -133,6 +136,7 @@ class HealthSnapshot:
             deadlocks=[cycle for cycle in self.deadlocks if all(holder.workflow in visible for holder in cycle)],
             jammed_runs=[(run, reason) for run, reason in self.jammed_runs if run.workflow in visible],
             silences=_facts_about(visible, self.silences),
+            slow_cleanups=_facts_about(visible, self.slow_cleanups),
             shortages=_facts_about(visible, self.shortages),
             losses=[tally for tally in self.losses if tally.subject in visible],
             tallies=[tally for tally in self.tallies if self.workflow_of(tally) in visible],
@@ -198,6 +202,7 @@ def read_health_snapshot(
             workers_query,
             requests_query,
             ("silent_runs", (now - SILENT_US,)),
+            slow_cleanups_query(now),
             ("find_setting", (tallies.SETTING,)),
             ("any_user", ('%"approver"%',)),
             *((query, ()) for query in _SMALL_QUERIES),
@@ -209,6 +214,7 @@ def read_health_snapshot(
     jam_reason_by_run_id = _jam_reasons(peers)
     # The runs of a blocked worker, like jammed runs, have their own incident and must not also count as silent.
     responsive_ids = {peer.id for peer in peers} - {worker.id for worker in workers if worker.blocked_since}
+    responsive_keys = {peer.key for peer in peers if peer.id in responsive_ids}
     roster = Roster(reader.query, now)
     # The keys are fields of `HealthSnapshot`. The values are functions, so that `read_all` can share their round trips.
     read_by_field: dict[str, Callable[[], Any]] = {
@@ -220,6 +226,11 @@ def read_health_snapshot(
             silence
             for silence in read_silent_runs(reader, now, responsive_ids)
             if silence.run_id not in jam_reason_by_run_id
+        ],
+        "slow_cleanups": lambda: [
+            cleanup
+            for cleanup in read_slow_cleanups(reader, now, responsive_keys)
+            if cleanup.run_id not in jam_reason_by_run_id
         ],
         "shortages": lambda: [
             *filter(None, reader.read_all(lambda row: _read_shortage(reader, roster, *row), rows(*requests_query)))

@@ -34,6 +34,7 @@ class Incident:
         path: the path of the related page in the console; "" if there is none.
         detail: an error or a reason, not yet redacted.
         workflows: the workflows whose runs are affected.
+        run_ids: the stuck runs that the incident explains, if that is not every one of its `workflows`.
         lanes: the statistics behind the incident. A lane is the runs of one workflow in one queue.
         deleted: how many of the counted runs are no longer stored.
         fails_doctor: whether ``osp doctor`` exits with 1. Scripts rely on that, so new kinds never set it.
@@ -50,6 +51,7 @@ class Incident:
     path: str
     detail: str = ""
     workflows: tuple[str, ...] = ()
+    run_ids: frozenset[str] = frozenset()
     lanes: tuple[QueueHealth, ...] = ()
     deleted: int = 0
     fails_doctor: bool = False

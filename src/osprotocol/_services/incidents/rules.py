@@ -21,7 +21,8 @@ These are not incidents, on purpose:
 - A child run fails or expires. Its parent gets the error, and counts if it fails too.
 - A person cancels, pauses or rejects a run. The audit log has that.
 - ``when_full`` or ``overlap`` drops a run, or a request expires. The workflow's options ask for that.
-- A run waits for a timer, a person or a message, even if others queue behind it. Such a wait can have a timeout.
+- A run waits for a timer, a person or a message outside a cleanup, even if others queue behind it. Such a wait can have
+  a timeout.
 - A step waits for a thread or a process. The steps that occupy them may be reported as ``hung``.
 - No run takes a message. A run may ask for it later.
 - A schedule has missed runs in the past. The schedule counts them.
@@ -45,6 +46,7 @@ from osprotocol._foundation.platform import system
 from osprotocol._services.incidents.health_snapshot import HealthSnapshot
 from osprotocol._services.incidents.incident import MIN_PROBLEM_DURATION, Incident, IncidentKind, Severity
 from osprotocol._services.incidents.silent_runs import SilentRun
+from osprotocol._services.incidents.slow_cleanups import incident_of_cleanups
 from osprotocol._services.notifications.recipients import PUSH
 from osprotocol._store.tallies import Tally, TallyKind, merge_tallies
 from osprotocol._text.format import count, duration, listed
@@ -134,6 +136,7 @@ def find_incidents(
         _no_worker_incidents,
         _blocking_incidents,
         _hung_incidents,
+        _slow_cleanup_incidents,
         _backlog_incidents,
         _lane_incidents,
         _pause_incidents,
@@ -387,10 +390,11 @@ def _hung_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
         has_lasted = snapshot.at - to_datetime(silence.since) >= MIN_PROBLEM_DURATION
         return has_lasted and is_unusually_long(silence, limit_without_history=_HANG_WITHOUT_HISTORY)
 
+    cleaning_up = {cleanup.run_id for cleanup in snapshot.slow_cleanups}
     slow = (
         silence
         for silence in snapshot.silences
-        if is_unusually_long(silence, limit_without_history=MIN_PROBLEM_DURATION)
+        if silence.run_id not in cleaning_up and is_unusually_long(silence, limit_without_history=MIN_PROBLEM_DURATION)
     )
     for workflow, silences in _group_by(slow, lambda silence: silence.workflow).items():
         oldest = min(silences, key=lambda silence: silence.since)
@@ -416,6 +420,12 @@ def _hung_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
             detail=f"see run {oldest.run_id}; {step_text} {usual_text}",
             workflows=(workflow,),
         )
+
+
+def _slow_cleanup_incidents(snapshot: HealthSnapshot) -> Iterator[Incident]:
+    """Yield an incident for each workflow with runs that have been cancelling for a minute."""
+    for cleanups in _group_by(snapshot.slow_cleanups, lambda cleanup: cleanup.workflow).values():
+        yield incident_of_cleanups(cleanups, snapshot.at)
 
 
 # ------------------------------------------------------------------------------- runs

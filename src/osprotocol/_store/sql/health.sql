@@ -78,6 +78,10 @@ SELECT key, id, workflow, worker, abandoned_step, saga, last_at, saved_at FROM (
   FROM runs r WHERE /* indexed */ (owner IS NOT NULL) AND (executing = 1 OR abandoned_step IS NOT NULL)
 ) AS owned WHERE last_at <= ?1 AND saved_at <= ?1;
 
+-- Runs that have been cancelling since an instant or longer.
+-- name: slow_cleanups
+SELECT key, parent, cancel_at FROM runs WHERE /* indexed */ (ended_at IS NULL) AND cancel = 'cancelling' AND cancel_at <= ?;
+
 -- name: last_events
 SELECT type, j.position, CASE WHEN type = 'steps.running' THEN value END FROM journal j
 WHERE run = ? ORDER BY number DESC LIMIT ?;

@@ -122,12 +122,11 @@ class _StuckRunChecks:
         return [Finding("stuck", "bad", _describe_stuck(self._unreported))] if self._unreported else []
 
     def _take_runs_explained_by(self, incident: Incident) -> list[RunSnapshot]:
-        """Remove and return the unreported runs of the workflows that an incident stops, except the damaged ones."""
-        if incident.kind not in _INCIDENT_KINDS_THAT_STOP_RUNS:
-            return []
+        """Remove and return the unreported runs that an incident stops, except the damaged ones."""
+        stopped_workflows = incident.workflows if incident.kind in _INCIDENT_KINDS_THAT_STOP_RUNS else ()
 
         def is_explained(run: RunSnapshot) -> bool:
-            return run.workflow in incident.workflows and not run.damaged
+            return (run.workflow in stopped_workflows or run.id in incident.run_ids) and not run.damaged
 
         explained_runs = [run for run in self._unreported if is_explained(run)]
         self._unreported = [run for run in self._unreported if not is_explained(run)]
