@@ -246,8 +246,8 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "plan again": lambda story: c.PlanAgain(story.state.epoch, ("1",), ()),
     "end cancelled": lambda story: c.EndCancelled(story.state.epoch),
     "pass timeout": lambda story: c.RecordTimeout(story.state.epoch),
-    "extend the cleanup": lambda story: c.ExtendCleanup(story.state.epoch, 1_000_000),
-    "await stopped work": lambda story: c.RestartCleanupDeadline(story.state.epoch),
+    "restart the steps": lambda story: c.RestartSteps(),
+    "await stopped work": lambda story: c.Drain(story.state.epoch, None),
     "open a saga": lambda story: c.SetSaga(story.state.epoch, "open"),
     "require format": lambda story: c.RequireFormat(story.state.epoch, 2),
     "next chapter": lambda story: c.ContinueWith(

@@ -1,4 +1,4 @@
-"""A `Cancel` knows whether its limit of ten seconds was set, and otherwise behaves as in the releases up to 0.5.0."""
+"""A `Cancel` has no limit unless one is set, although earlier releases wrote ten seconds for that."""
 
 import copy
 import json
@@ -9,8 +9,6 @@ from datetime import timedelta
 import pytest
 
 from osprotocol import Cancel, RunOptions
-from osprotocol._runtime.calls.describe import Arguments
-from osprotocol._values.serialization.codec import Codec
 
 OWN = Cancel(graceful_timeout_ms=10_000)
 RELEASED_JSON = {"reason": None, "graceful": True, "gracefulTimeoutMs": 10_000}
@@ -46,23 +44,16 @@ def test_a_copy_keeps_whether_the_limit_was_set(cancel, how):
     assert COPIES[how](cancel).has_own_timeout is (cancel is OWN)
 
 
-def test_the_default_is_a_plain_number():
-    assert (Cancel().graceful_timeout_ms, type(Cancel().graceful_timeout_ms)) == (10_000, int)
+def test_the_default_is_no_limit():
+    assert Cancel().graceful_timeout_ms is None
 
 
-@pytest.mark.parametrize("view", [lambda cancel: cancel, hash, repr, asdict])
-def test_setting_ten_seconds_changes_no_comparison(view):
-    assert view(OWN) == view(Cancel())
+def test_a_copy_can_drop_the_limit():
+    assert replace(OWN, graceful_timeout_ms=None) == Cancel()
 
 
-def test_setting_ten_seconds_changes_no_stored_value_or_digest():
-    own, default = RunOptions(cancel=OWN), RunOptions(cancel=Cancel())
-    assert json.loads(Codec(Cancel, "result").dump(OWN)[0]) == json.loads(Codec(Cancel, "result").dump(Cancel())[0])
-    assert Arguments((own,), {}).digest == Arguments((default,), {}).digest
-
-
-def test_the_json_of_the_default_is_what_released_servers_accept():
-    assert Cancel().to_wire() == RELEASED_JSON
+def test_the_json_of_the_default_has_no_null_which_released_servers_reject():
+    assert Cancel().to_wire() == {"reason": None, "graceful": True}
 
 
 def test_the_json_of_another_limit_is_what_released_servers_accept():
@@ -70,7 +61,7 @@ def test_the_json_of_another_limit_is_what_released_servers_accept():
 
 
 def test_ten_seconds_from_a_released_client_are_the_default():
-    assert not Cancel.from_json(json.dumps(RELEASED_JSON)).has_own_timeout
+    assert Cancel.from_json(json.dumps(RELEASED_JSON)) == Cancel()
 
 
 def test_ten_seconds_in_a_pickle_of_a_release_are_the_default():

@@ -53,6 +53,7 @@ _FILES = (
     "slow_cleanups",
     "cleanup_limits",
     "timeout",
+    "timeout_cleanups",
     "parent_timeouts",
     "deployed_timeouts",
     "retry",

@@ -83,8 +83,8 @@ async def cleanup_waits_for_a_worker(h: Harness) -> None:
 
 
 @scenario(5, CLOCK)
-async def the_default_grace_is_ten_seconds(h: Harness) -> None:
-    """Without an option cleanup has ten seconds."""
+async def a_cleanup_has_no_time_limit_by_default(h: Harness) -> None:
+    """It ends when its code does."""
 
     @h.workflow
     async def flow(ctx: Context) -> None:
@@ -95,7 +95,7 @@ async def the_default_grace_is_ten_seconds(h: Harness) -> None:
 
     execution = await h.start(flow)
     await execution.cancel()
-    await h.advance(9.999)
+    await h.advance(59.999)
     assert not execution.status.is_final
     await h.advance(0.001)
     assert await h.status(execution) is RunStatus.CANCELLED

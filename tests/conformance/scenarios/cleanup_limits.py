@@ -56,7 +56,7 @@ async def retry_delays_count_toward_ten_seconds_that_a_workflow_sets(h: Harness)
 
 @scenario(5, CLOCK)
 async def cancel_options_without_a_limit_keep_the_default(h: Harness) -> None:
-    """They replace the workflow's options with their limit, so retry delays do not count."""
+    """They replace the workflow's options with their limit, so there is none."""
     booking = _booking(h, options=RunOptions(cancel=_TEN_SECONDS)).with_options(cancel=Cancel("sold out"))
     assert not await _ends_in_ten_seconds(h, await h.start(booking))
 

@@ -95,8 +95,8 @@ async def a_timeout_after_a_deploy_does_not_skip_the_cleanup(h):
 
 
 @scenario(5, CRASH, CLOCK)
-async def a_parent_waits_for_a_held_cleanup_only_its_own_time(h):
-    """The child still asks after its parent has ended."""
+async def a_parent_waits_for_a_held_cleanup(h):
+    """Its own cleanup begins when the child's has ended."""
     order = _order(h, "typo")
 
     @h.workflow
@@ -109,14 +109,12 @@ async def a_parent_waits_for_a_held_cleanup_only_its_own_time(h):
     execution = await _deploy(h, await h.start(parent), "fixed")
     await execution.cancel()
     await h.settle()
-    await h.advance(9)
+    await h.advance(3_600)
     assert h.ledger == ["typo"]
-    await h.advance(2)
-    assert (await h.status(execution), h.ledger) == ("cancelled", ["typo", "parent"])
     [request] = (await h.client.requests()).items
     await request.respond("accept")
     await h.settle()
-    assert h.ledger[2:] == ["refund"]
+    assert (await h.status(execution), h.ledger) == ("cancelled", ["typo", "refund", "parent"])
 
 
 @scenario(5, CRASH, CLOCK)

@@ -42,7 +42,7 @@ async def _replayed(h, execution):
 
 
 @contextlib.contextmanager
-def _slow_thread(h):
+def slow_thread(h):
     opened = threading.Event()
 
     def reserve():
@@ -211,7 +211,7 @@ async def _cancel_during(h, operation):
 @scenario(5)
 async def compensation_waits_for_a_thread(h):
     """After a cancel, the cleanup starts when the thread of the running step has ended."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         execution = await _cancel_during(h, lambda ctx: ctx.step(reserve))
     await h.error(execution, RunCancelledError)
     assert h.ledger == ["begin", "end", "undo"]
@@ -220,7 +220,7 @@ async def compensation_waits_for_a_thread(h):
 @scenario(5)
 async def compensation_waits_for_a_child_run(h):
     """After a cancel, the cleanup starts when the child run and its thread have ended."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         child = h.task(reserve)
         execution = await _cancel_during(h, lambda ctx: ctx.run(child))
     await h.error(execution, RunCancelledError)
@@ -228,33 +228,20 @@ async def compensation_waits_for_a_child_run(h):
 
 
 @scenario(5, CLOCK)
-async def compensation_does_not_wait_for_ever(h):
-    """If a thread outlasts the cleanup time, the cleanup still runs, with a warning."""
-    with _slow_thread(h) as reserve:
+async def compensation_waits_for_a_thread_however_long(h):
+    """After a minute the run is stuck and names the step. Only force ends it."""
+    with slow_thread(h) as reserve:
         execution = await _cancel_during(h, lambda ctx: ctx.step(reserve))
-        await h.advance(11)
-        await h.error(execution, RunCancelledError)
-        assert h.ledger == ["begin", "undo"]
-        assert any("has not ended within the cleanup time" in line for line in await h.log(execution))
-
-
-async def _two_under_a_limit(h, function, **options):
-    """Start two runs that share one slot, and let the first one's thread execute for a minute."""
-
-    async def flow(ctx, is_first: bool):
-        await (ctx.step(function) if is_first else ctx.step(h.note, "second"))
-
-    limited = h.define(flow, options=RunOptions(limit=Limit(1), **options))
-    runs = await h.start(limited, True), await h.start(limited, False)
-    await h.until(lambda: h.ledger)
-    await h.advance(60)
-    return runs
+        await h.advance(61)
+        assert "the thread of step 'reserve'" in (await execution.refresh()).snapshot.stuck
+        await execution.cancel(graceful=False)
+        assert (await h.status(execution), h.ledger) == ("cancelled", ["begin"])
 
 
 @scenario(6, CLOCK)
 async def a_thread_that_timed_out_keeps_its_slot(h):
     """Under a concurrency limit, a step that timed out delays its retry and the next run, and its run is stuck."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         first, second = await _two_under_a_limit(h, step(timeout=5, retry=Retry(1, delay_ms=0))(reserve))
         assert await h.status(first) == "in-progress"
         assert "'reserve'" in first.snapshot.stuck
@@ -265,7 +252,7 @@ async def a_thread_that_timed_out_keeps_its_slot(h):
 @scenario(6, CLOCK)
 async def a_run_that_timed_out_keeps_its_slot(h):
     """Under a concurrency limit, a run that times out fails only when its thread has ended."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         first, second = await _two_under_a_limit(h, reserve, timeout=Timeout(ms=5_000))
     await h.result(second)
     assert (await h.status(first), h.ledger) == ("failed", ["begin", "end", "second"])
@@ -274,7 +261,7 @@ async def a_run_that_timed_out_keeps_its_slot(h):
 @scenario(5, CLOCK)
 async def only_force_frees_the_slot_of_a_thread(h):
     """Under a concurrency limit, a cancelled run keeps its slot while its thread executes, unless force is used."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         first, second = await _two_under_a_limit(h, reserve)
         await first.cancel()
         await h.advance(60)
@@ -327,7 +314,7 @@ async def a_retry_warns_that_a_branch_has_already_cleaned_up(h):
 @scenario(6, CLOCK)
 async def a_thread_of_a_child_run_keeps_the_slot_of_its_parent(h):
     """A child run whose step has timed out waits for the thread if its parent has a concurrency limit."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         child = h.task(reserve, timeout=5)
 
         async def flow(ctx):
@@ -343,7 +330,7 @@ async def a_thread_of_a_child_run_keeps_the_slot_of_its_parent(h):
 @scenario(6, CLOCK, CRASH)
 async def a_timeout_that_waits_for_a_thread_survives_a_crash(h):
     """The next worker fails a run that had timed out under a limit, and does not execute its step again."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         first, second = await _two_under_a_limit(h, reserve, timeout=Timeout(ms=5_000))
         await h.restart()
         await h.result(await h.again(second))

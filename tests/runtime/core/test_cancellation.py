@@ -73,32 +73,16 @@ async def test_code_cleans_up_while_its_cancel_is_held_back(monkeypatch):
 async def test_a_delivered_cancel_is_neither_pending_nor_held_back(monkeypatch):
     rig = await with_cancel_held_back(monkeypatch)
     rig.cancellation.deliver(live=True)
-    assert (stage_of(rig), rig.cancellation.clock.is_timing_shield) == ((False, False), False)
+    assert stage_of(rig) == (False, False)
 
 
-async def test_a_cancel_stays_held_back_when_only_its_clock_has_ended(monkeypatch):
-    rig = await with_cancel_held_back(monkeypatch)
-    rig.cancellation.clock.end_shield()
-    assert (rig.barrier.is_cancel_held_back, rig.cancellation.clock.is_timing_shield) == (True, False)
-
-
-async def test_a_run_is_not_parked_while_its_cancel_is_held_back(monkeypatch):
-    rig = await with_cancel_held_back(monkeypatch)
+@pytest.mark.parametrize(("policy", "phase"), [("{}", "unwinding"), ('{"graceful_timeout_ms":5000}', "executing")])
+async def test_only_a_time_limit_keeps_a_cancelled_run_in_memory(policy, phase):
+    await (rig := Rig(cancel="cancelling", policy=policy)).start()
     rig.eviction.park()
-    assert rig.claim.phase == "executing"
-
-
-@pytest.mark.parametrize(("cancel", "phase"), [("none", "unwinding"), ("cancelling", "executing")])
-async def test_a_wait_for_a_limit_keeps_only_a_cancelled_run_in_memory(cancel, phase):
-    branch = await (rig := Rig(cancel=cancel)).start()
-    with rig.cancellation.waiting_for_limit(branch):
-        rig.eviction.park()
     assert rig.claim.phase == phase
 
 
-async def test_a_cancelled_run_is_parked_after_its_wait_for_a_limit():
-    branch = await (rig := Rig(cancel="cancelling")).start()
-    with rig.cancellation.waiting_for_limit(branch):
-        pass
-    rig.eviction.park()
-    assert rig.claim.phase == "unwinding"
+async def test_a_run_that_leaves_before_its_cancel_is_delivered_is_claimed_again():
+    await (rig := Rig(cancel="cancelling")).start()
+    assert rig.pending_work.can_continue

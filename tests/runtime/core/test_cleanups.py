@@ -12,6 +12,8 @@ from osprotocol._runtime.core import groups
 from osprotocol.errors import InvalidTransitionError, StepFailedError
 from tests.runtime.connected import connected
 
+TEN_SECONDS = Cancel(graceful_timeout_ms=10_000)
+
 done = []
 gates = {}
 
@@ -199,19 +201,23 @@ async def test_it_continues_after_a_crash(client):
 
 
 @connected
-async def test_after_one_period_the_cancel_is_raised_in_it_and_handlers_get_their_own(client):
+async def test_under_a_limit_the_handlers_after_it_get_the_whole_time_again(client):
     async def code(ctx):
         try:
-            await finishing_with(lambda ctx: ctx.step(held, "unlock"))(ctx)
+            await finishing_with(lambda ctx: ctx.sleep(9))(ctx)
         finally:
             await ctx.sleep(9)
             await ctx.step(note, "last")
 
-    run = await cancel(client, await paused_after_work(client, code), 9)
-    assert done == ["work"]
-    await client.clock.advance(11)
-    assert "interrupted a `finally`" in await problem_of(run)
-    assert done == ["work", "unlock stopped", "handler", "last"]
+    run = await cancel(client, await paused_after_work(client, code, cancel=TEN_SECONDS), 18)
+    assert (await problem_of(run), done) == (None, ["work", "handler", "last"])
+
+
+@connected
+async def test_a_sleep_in_it_is_waited_for(client):
+    gate("work").set()
+    run = await cancel(client, await start(client, finishing_with(sleep_and_refund)), 3_600)
+    assert (await problem_of(run), done) == (None, ["work", "refund", "handler"])
 
 
 @workflow(name="cleanups.waits")
@@ -219,10 +225,20 @@ async def waits(ctx: Context) -> None:
     await ctx.wait_for_message("never")
 
 
+async def ask_to_unlock(ctx):
+    await asyncio.gather(ctx.wait_for_approval("Unlock?"))
+
+
+async def ask_in_a_host(ctx):
+    await ctx.host(ask_to_unlock(ctx))
+
+
 WAITS = {
     "sleep": lambda ctx: ctx.sleep(60),
     "approval": lambda ctx: ctx.wait_for_approval("Unlock?"),
     "child": lambda ctx: ctx.run(waits),
+    "hosted approval": lambda ctx: ctx.host(ask_to_unlock(ctx)),
+    "hosted twice": lambda ctx: ctx.host(ask_in_a_host(ctx)),
 }
 
 
@@ -230,7 +246,8 @@ WAITS = {
 @connected
 async def test_a_wait_in_it_that_cannot_end_in_time_is_interrupted_at_once(client, wait):
     gate("work").set()
-    run = await cancel(client, await start(client, finishing_with(WAITS[wait])))
+    options = {"cancel": TEN_SECONDS} if wait == "sleep" else {}
+    run = await cancel(client, await start(client, finishing_with(WAITS[wait]), **options))
     assert (run.status, done) == ("cancelled", ["work", "handler"])
     assert "interrupted a `finally`" in await problem_of(run)
 
@@ -435,33 +452,59 @@ async def test_a_cancel_at_the_last_wait_of_an_except_block_is_not(client, handl
     assert await problem_of(run) is None
 
 
-@pytest.mark.parametrize(("delays", "is_paid"), [(6, True), (7, False)])
 @connected
-async def test_retry_delays_do_not_count_for_an_hour_in_all(client, delays, is_paid):
-    run = await start(client, undoing_with(lambda ctx: ctx.step(later, "refund", 600, delays)))
-    await cancel(client, run, 5_000)
-    assert (await problem_of(run) is None, bool(done)) == (is_paid, is_paid)
-
-
-@connected
-async def test_delays_that_overlap_count_once_toward_that_hour(client):
-    code = undoing_with(lambda ctx: ctx.gather(*(ctx.step(later, name, 1_500, 2) for name in "abc")))
-    assert await problem_of(await cancel(client, await start(client, code), 5_000)) is None
-
-
-@connected
-async def test_a_retry_delay_does_not_renew_the_time_for_sleeps(client):
+async def test_a_cleanup_takes_as_long_as_it_needs(client):
     async def block(ctx):
-        await ctx.sleep(6)
-        await ctx.step(later, "refund", 30)
-        await ctx.sleep(6)
+        await ctx.sleep(86_400)
+        await ctx.step(later, "refund", 3_600, 7)
 
-    run = await cancel(client, await start(client, undoing_with(block)), 60)
-    assert ("cut off after 10 s" in await problem_of(run), done) == (True, ["refund"])
+    run = await cancel(client, await start(client, undoing_with(block)), 200_000)
+    assert (await problem_of(run), done) == (None, ["refund"])
+
+
+@pytest.mark.parametrize("around", [undoing_with, finishing_with])
+async def test_a_cancelled_run_is_parked_while_it_sleeps(around):
+    async with testing.connect() as client:
+        gate("work").set()
+        run = await cancel(client, await start(client, around(sleep_and_refund)), 60)
+        assert (run.cancelling, client._engine.worker.attempts) == (True, {})
+
+
+@pytest.mark.parametrize("wait", ["approval", "hosted approval"])
+@connected
+async def test_a_cleanup_continues_after_a_refused_request_also_in_a_replay(client, wait):
+    async def block(ctx):
+        with pytest.raises(InvalidTransitionError, match="it is ending"):
+            await WAITS[wait](ctx)
+        await ctx.step(note, "refused")
+        await sleep_and_refund(ctx)
+
+    run = await cancel(client, await start(client, undoing_with(block)), 3_600)
+    assert (await problem_of(run), done) == (None, ["refused", "refund"])
 
 
 @connected
-async def test_retry_delays_count_under_another_limit(client):
+async def test_a_cleanup_that_only_asks_again_is_ended(client):
+    async def block(ctx):
+        while True:
+            with contextlib.suppress(InvalidTransitionError):
+                await ctx.wait_for_message("never")
+
+    assert "it is ending" in await problem_of(await cancel(client, await start(client, undoing_with(block))))
+
+
+@connected
+async def test_a_limit_counts_all_sleeps_together(client):
+    async def block(ctx):
+        for _ in range(3):
+            await ctx.sleep(4)
+
+    run = await cancel(client, await start(client, undoing_with(block), cancel=TEN_SECONDS), 10)
+    assert "cut off after 10 s" in await problem_of(run)
+
+
+@connected
+async def test_retry_delays_count_under_a_limit(client):
     code = undoing_with(lambda ctx: ctx.step(later, "refund", 30))
     run = await cancel(client, await start(client, code, cancel=Cancel(graceful_timeout_ms=20_000)), 60)
     assert ("cut off after 20 s" in await problem_of(run), done) == (True, [])
@@ -533,7 +576,7 @@ UNFINISHED = {"raises": lambda ctx: ctx.step(broken), "is cut off": lambda ctx: 
 @pytest.mark.parametrize("how", UNFINISHED)
 @connected
 async def test_run_and_worker_log_an_unfinished_cleanup_as_an_error(client, caplog, how):
-    run = await cancel(client, await start(client, undoing_with(UNFINISHED[how])), 10)
+    run = await cancel(client, await start(client, undoing_with(UNFINISHED[how]), cancel=TEN_SECONDS), 10)
     of_run = [line.message for line in await run.read_logs() if line.level == "error"]
     [of_worker] = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
     assert "the cleanup did not finish" in of_run[-1]
@@ -558,7 +601,7 @@ async def test_the_retry_of_such_a_run_warns(client):
 @pytest.mark.parametrize("call", [(held, "refund"), (later, "refund", 9_000)], ids=["running", "retrying"])
 @connected
 async def test_a_run_whose_refund_was_cut_off_cannot_be_retried(client, call):
-    run = await cancel(client, await start(client, undoing_with(lambda ctx: ctx.step(*call))), 1)
+    run = await cancel(client, await start(client, undoing_with(lambda ctx: ctx.step(*call)), cancel=TEN_SECONDS), 1)
     client._engine.worker.running._record_long_steps()  # as the worker does twice in a second of real time
     await client.clock.advance(5_000)
     with pytest.raises(InvalidTransitionError, match="cleanup steps"):
@@ -634,7 +677,7 @@ async def test_a_stopped_branch_begins_no_step_before_its_finally_block(client):
 @connected
 async def test_such_a_step_is_replayed_if_an_earlier_release_began_it(client, monkeypatch):
     with monkeypatch.context() as earlier:
-        earlier.setattr(groups, "_may_begin", lambda attempt, branch: True)
+        earlier.setattr(groups, "may_begin_cleanup", lambda attempt, branch, guess: True)
         run = await stopped_in_a_try_block(client)
     assert (await status_after_replay(client, run), done) == ("completed", ["work", "more work", "unlock"])
 
@@ -653,3 +696,12 @@ async def test_a_stopped_branch_still_compensates_before_its_finally_block(clien
     run = await start(client, lambda ctx: ctx.first(loser(ctx), ctx.sleep(1)))
     await client.clock.advance(2)
     assert (await run.wait(), done) == ("completed", ["work stopped", "refund", "unlock"])
+
+
+@pytest.mark.parametrize("guess", ["_guess_for_current", "_may_begin"])
+@connected
+async def test_a_replay_reads_how_a_branch_was_stopped(client, monkeypatch, guess):
+    run = await stopped_in_a_try_block(client)
+    guesses = []
+    monkeypatch.setattr(groups, guess, lambda attempt, branch: guesses.append(branch))
+    assert (await status_after_replay(client, run), done, guesses) == ("completed", ["work", "unlock"], [])

@@ -37,7 +37,7 @@ async def resume_late(on_timeout, **options):
 
 @pytest.mark.parametrize(
     ("on_timeout", "status", "effects"),
-    [("fail", "failed", []), ("cancel", "cancelled", ["undo"]), ("continue", "completed", ["charge"])],
+    [("fail", "failed", ["undo"]), ("cancel", "cancelled", ["undo"]), ("continue", "completed", ["charge"])],
 )
 async def test_a_run_that_is_resumed_after_its_timeout_applies_it_before_the_next_step(on_timeout, status, effects):
     assert await resume_late(on_timeout) == (status, effects)

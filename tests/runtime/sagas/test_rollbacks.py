@@ -93,7 +93,7 @@ async def test_a_timeout_rolls_back_even_if_that_needs_a_person(client, kind):
 
 
 @connected
-async def test_a_timeout_stops_the_step_and_runs_only_the_undos(client):
+async def test_a_timeout_stops_the_step_and_runs_an_inner_finally_block_before_the_undos(client):
     async def ship(ctx):
         try:
             await ctx.step(held, "ship")
@@ -102,7 +102,7 @@ async def test_a_timeout_stops_the_step_and_runs_only_the_undos(client):
 
     run = await start(client, order(ship), timeout=60)
     await client.clock.advance(60)
-    assert (await run.wait(), done) == ("failed", ["charge", "ship stopped", "refund"])
+    assert (await run.wait(), done) == ("failed", ["charge", "ship stopped", "finally", "refund"])
 
 
 @connected
@@ -210,7 +210,7 @@ async def test_a_cleanup_in_the_block_that_is_cut_off_still_leads_to_the_undos(c
             await ctx.step(held, "tidy")
 
     outage.add("refund")
-    run = await start(client, order(ship))
+    run = await start(client, order(ship), cancel=Cancel(graceful_timeout_ms=10_000))
     await cancel(client, run, then_s=10)
     await question(client, run)
     outage.clear()

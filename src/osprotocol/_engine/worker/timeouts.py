@@ -16,7 +16,7 @@ from osprotocol._engine.worker.completer import Completer
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import timeout_error
-from osprotocol._lifecycle.formats import SAGAS, SCOPES
+from osprotocol._lifecycle.formats import SAGAS, TIMEOUT_CLEANUP
 from osprotocol._lifecycle.holds import TIMEOUT_ACTOR, is_overdue
 from osprotocol._lifecycle.policy import cleanup_limit_us, parse_policy
 from osprotocol._lifecycle.transition import timeout_at
@@ -165,7 +165,8 @@ def _record_timeout(key: int, epoch: int, transaction: Transaction) -> None:
     if policy.on_timeout == "cancel":
         transaction.apply(key, cancel)
     elif policy.on_timeout == "fail":
-        transaction.apply(key, c.RequireFormat(epoch, SCOPES))  # A worker of 0.6.0 would end the run as cancelled.
+        # A worker of 0.6.0 would end the run as cancelled.
+        transaction.apply(key, c.RequireFormat(epoch, TIMEOUT_CLEANUP))
         transaction.apply(key, cancel._replace(graceful=True, following=True))  # This bypasses ``before_cancel``.
 
 

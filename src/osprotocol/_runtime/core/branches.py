@@ -27,6 +27,7 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
+from enum import StrEnum
 from types import FrameType
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakSet
@@ -198,11 +199,12 @@ class OuterLevel(NamedTuple):
     operations: int  # How many operations the branch had called under that prefix, including the block.
 
 
-class StopEffect(NamedTuple):
-    """What the stop of a group means for the current operation of one of its branches."""
+class StopEffect(StrEnum):
+    """What the stop of a group means for an operation of one of its branches. The values are stored."""
 
-    is_shielded: bool  # The operation continues in spite of the stop.
-    handles_cancel: bool  # The code must receive the cancel, even if the operation ends by itself.
+    PLAIN = "plain"  # A step that is executing returns its outcome. Any other operation raises the cancel.
+    SHIELDED = "shielded"  # The operation continues, or begins, in spite of the stop.
+    CANCELLED = "cancelled"  # The code receives the cancel, even if the operation ends by itself.
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -368,7 +370,8 @@ class Branch:
         `effect_of` inspects the code's frames. It is called only for a branch that has code and may run its cleanup.
         """
         if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_in_foreign_await:
-            self.is_shielded, self.handles_cancel = effect_of(self)
+            effect = effect_of(self)
+            self.is_shielded, self.handles_cancel = effect is StopEffect.SHIELDED, effect is StopEffect.CANCELLED
 
     def let_step_finish(self) -> None:
         """Exempt the branch's current step from the stop, as if the step were already executing."""

@@ -42,10 +42,24 @@ class FinishingStep:
 
 
 @dataclass(frozen=True)
-class ResolvedClauses:
-    """A branch was stopped here, and its ``except`` clauses count by the classes that their names resolve to.
+class StoppedDuring:
+    """A branch was stopped during the operation here. The value is the `StopEffect` (`core/groups.py`)."""
 
-    The marker is stored only where the spelling of the names would give another result (`_legacy/stops.py`).
+    name: ClassVar[str] = "osprotocol stopped during"
+
+
+@dataclass(frozen=True)
+class StoppedBefore:
+    """A stopped branch has called the step here. The value is the `StopEffect` (`core/groups.py`)."""
+
+    name: ClassVar[str] = "osprotocol stopped before"
+
+
+@dataclass(frozen=True)
+class ResolvedClauses:
+    """0.6.0 stopped a branch here, whose ``except`` clauses count by the classes that their names resolve to.
+
+    It stored the marker only where the spelling of the names would give another result (`_legacy/stops.py`).
     """
 
     name: ClassVar[str] = "osprotocol resolved"
@@ -320,6 +334,8 @@ class RepeatedCall:
 Marker: TypeAlias = (
     Cleanup
     | FinishingStep
+    | StoppedDuring
+    | StoppedBefore
     | ResolvedClauses
     | CountedGeneratedValues
     | UnreadAnswer
@@ -344,6 +360,8 @@ Marker: TypeAlias = (
 _MARKERS_WITHOUT_FIELDS: tuple[Marker, ...] = (
     Cleanup(),
     FinishingStep(),
+    StoppedDuring(),
+    StoppedBefore(),
     ResolvedClauses(),
     CountedGeneratedValues(),
     UnreadAnswer(),

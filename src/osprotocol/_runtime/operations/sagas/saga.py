@@ -33,6 +33,7 @@ from osprotocol._runtime.calls.describe import Arguments, DescribedStep, Operati
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch, Wait
+from osprotocol._runtime.core.groups import may_begin_cleanup
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
 from osprotocol._runtime.operations.sagas.block import OpenBlock, Undo
 from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN_PROBLEM, supervisor_of
@@ -85,7 +86,9 @@ class EmbeddedSaga(Saga):
         # Fail before the block does any work, and not later when its rollback would overflow the stack.
         _require_stack_room(_ROLLBACK_FRAMES)
         branch = self._branch = self._calling_branch(self._call_site)
-        self._began_in_cleanup = branch.is_stopped and is_in_cleanup(frames_of_branch())
+        self._began_in_cleanup = branch.is_stopped and may_begin_cleanup(
+            self._attempt, branch, lambda: is_in_cleanup(frames_of_branch())
+        )
         await self._receive_pending_interruption()
         position = branch.next_position()
         self._block = self._supervisor.open(position, self._replay_or_record_start(position))
