@@ -11,7 +11,7 @@ from osprotocol.workflow import step
 from tests.conformance.scenarios.harness import CLOCK, CRASH, Latch
 from tests.conformance.scenarios.scenario import scenario
 from tests.conformance.scenarios.step_limits import ONE_A_MINUTE, Api, caller_of, holding, start_each
-from tests.conformance.scenarios.stopping import _slow_thread
+from tests.conformance.scenarios.stopping import slow_thread
 
 _ONE_AN_HOUR = Limit(starts=1, per=3_600)
 
@@ -178,7 +178,7 @@ async def a_task_expires_while_it_waits_for_its_step_limit(h):
 @scenario(6, CLOCK)
 async def a_thread_keeps_the_slot_of_its_step_after_its_run_has_ended(h):
     """The next step begins only when the thread that timed out has ended."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         shared = Limit(1, name="kept by a thread")
         first = await h.start(h.task(reserve, timeout=5, step_limit=shared))
         await h.until(lambda: h.ledger)
@@ -192,7 +192,7 @@ async def a_thread_keeps_the_slot_of_its_step_after_its_run_has_ended(h):
 @scenario(6, CLOCK)
 async def a_retry_waits_for_the_slot_of_its_own_thread(h):
     """Under a limit of one, the next try begins when the thread of the first has ended."""
-    with _slow_thread(h) as reserve:
+    with slow_thread(h) as reserve:
         run = await h.start(h.task(reserve, timeout=5, retry=Retry(1, delay_ms=0), step_limit=Limit(1)))
         await h.until(lambda: h.ledger)
         await h.advance(60)

@@ -238,6 +238,19 @@ async def compensation_waits_for_a_thread_however_long(h):
         assert (await h.status(execution), h.ledger) == ("cancelled", ["begin"])
 
 
+async def _two_under_a_limit(h, function, **options):
+    """Start two runs that share one slot, and let the first one's thread execute for a minute."""
+
+    async def flow(ctx, is_first: bool):
+        await (ctx.step(function) if is_first else ctx.step(h.note, "second"))
+
+    limited = h.define(flow, options=RunOptions(limit=Limit(1), **options))
+    runs = await h.start(limited, True), await h.start(limited, False)
+    await h.until(lambda: h.ledger)
+    await h.advance(60)
+    return runs
+
+
 @scenario(6, CLOCK)
 async def a_thread_that_timed_out_keeps_its_slot(h):
     """Under a concurrency limit, a step that timed out delays its retry and the next run, and its run is stuck."""

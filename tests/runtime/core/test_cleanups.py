@@ -464,7 +464,7 @@ async def test_a_cleanup_takes_as_long_as_it_needs(client):
 
 @pytest.mark.parametrize("around", [undoing_with, finishing_with])
 async def test_a_cancelled_run_is_parked_while_it_sleeps(around):
-    async with testing.connect() as client:
+    async with testing.connect(autojump=False, always_park=True) as client:
         gate("work").set()
         run = await cancel(client, await start(client, around(sleep_and_refund)), 60)
         assert (run.cancelling, client._engine.worker.attempts) == (True, {})
