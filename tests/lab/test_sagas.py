@@ -8,7 +8,8 @@ from tests.lab.simulation import play
 
 
 def _check(number: int) -> None:
-    play(Rollbacks(number, mishap_share=0, limit_share=0, checkpoint_share=0), Tally())  # each would change the timing
+    # Each of these would change the timing.
+    play(Rollbacks(number, mishap_share=0, limit_share=0, checkpoint_share=0, cleanup_share=0), Tally())
 
 
 @pytest.mark.parametrize("number", [319, 380, 785, 1043, 1228])

@@ -9,8 +9,8 @@ if TYPE_CHECKING:
     from tests.lab.sim.crossings.operations import Work
 
 SAGA = "ctx.saga"
-_BEYOND_CLEANUP_MS = 11_000
-"""Longer than the default time for a cleanup."""
+VERY_LONG_MS = 11_000
+"""Longer than a rollback waits for the work of its block before it asks a person."""
 _DEEPEST = 3
 
 
@@ -89,7 +89,7 @@ class Blocks:
 
     def _failure(self) -> Work:
         """Draw a step that fails at first or times out, or an error of the workflow's own code."""
-        hang_ms = self._chance.choice((*5 * [3 * STEP_TIMEOUT_MS], _BEYOND_CLEANUP_MS))
+        hang_ms = self._chance.choice((*5 * [3 * STEP_TIMEOUT_MS], VERY_LONG_MS))
         ways: list[Work] = [
             *3 * [{"failures": 1}],
             {"failures": 2},
@@ -125,7 +125,7 @@ class Blocks:
             "block": enclosing[-1],
             "before": _followers(enclosing),
             "step": name,
-            "ms": _BEYOND_CLEANUP_MS if is_very_slow else chance.choice((0, 5, 50, 150)),
+            "ms": VERY_LONG_MS if is_very_slow else chance.choice((0, 5, 50, 150)),
             "failures": chance.choice((*8 * [0], 1, 3)),
         }
 

@@ -106,7 +106,7 @@ def _operations(program: Any) -> Iterator[dict[str, Any]]:
         yield from _operations(work.get("beside"))
 
 
-def _labels_undone_by(label: str, run: Run) -> set[str]:
+def labels_undone_by(label: str, run: Run) -> set[str]:
     """Return the labels of the operations whose work a step undoes."""
     program = run.inputs[-1].get("work")
     if label != "refund":
@@ -205,7 +205,7 @@ class Warehouse:
         if not self._tables:
             return
         self._excuse(effect.run, None if effect.label.startswith("undo-") else effect.position, effect.label)
-        labels = _labels_undone_by(effect.label, effect.run)
+        labels = labels_undone_by(effect.label, effect.run)
         for table in self._tables.values():
             if table.label in labels:
                 self._drop(table, effect.run)

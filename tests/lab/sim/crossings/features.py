@@ -7,6 +7,7 @@
 | option of a step, `current_step` | `options.py`, `release.py` | a try of the step begins |
 | limit of a step or task | `limited_steps.py` | a try of the step begins |
 | checkpoint | `imports.py`, `long_imports.py` | a try of an import begins |
+| long cleanup, final timeout | `long_cleanups.py` | the start has created the run |
 | operation of `ctx`, and its options | `operations.py`, `blocks.py` | the run's code calls it |
 | use of an approval | `uses.py`, `orders.py` | the run's code reaches it |
 | action | `actions.py`, `office.py` | the engine has accepted it for the run |
@@ -19,6 +20,7 @@ from tests.lab.sim.crossings.actions import ACTIONS
 from tests.lab.sim.crossings.blocks import SAGA
 from tests.lab.sim.crossings.imports import IDLE_STEP, IDLE_TASK, SAVES
 from tests.lab.sim.crossings.limited_steps import CHANGE, CROWD, OF_STEP, OF_TASK, PAUSE
+from tests.lab.sim.crossings.long_cleanups import FINAL_TIMEOUT, LONG_CLEANUP
 from tests.lab.sim.crossings.long_imports import LONG_IMPORT
 from tests.lab.sim.crossings.office import SLOW_WORK
 from tests.lab.sim.crossings.operations import FINALLY, KINDS
@@ -66,6 +68,8 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     CHANGE: ("event.deploy",),
     SAVES: (WATCHFUL,),
     LONG_IMPORT: (SAVES,),
+    LONG_CLEANUP: (),
+    FINAL_TIMEOUT: (),
 }
 """Each feature, with those of which it needs one in order to happen."""
 FEATURES = (*_NEEDS, SAGA)
@@ -75,8 +79,10 @@ MISHAPS = (APPROVAL_USES, "event.outage", SLOW_WORK, "event.fix", "event.cancel_
 STEP_LIMITS = (OF_STEP, OF_TASK, PAUSE, CROWD, CHANGE)
 """It draws these later still."""
 CHECKPOINTS = (SAVES, LONG_IMPORT, IDLE_STEP, IDLE_TASK)
+"""Then these."""
+CLEANUPS = (LONG_CLEANUP, FINAL_TIMEOUT)
 """And these after all others."""
-ORDINARY = tuple(feature for feature in FEATURES if feature not in (*MISHAPS, *STEP_LIMITS, *CHECKPOINTS))
+ORDINARY = tuple(feature for feature in FEATURES if feature not in (*MISHAPS, *STEP_LIMITS, *CHECKPOINTS, *CLEANUPS))
 
 _REAL = "virtual time cannot hold it; tests/processes/test_pairs.py has it"
 EXCUSES = {
@@ -119,7 +125,8 @@ def features_of(number: int) -> frozenset[str]:
     features = with_needs(drawn, chance)
     has_sagas = chance.random() < share / 2  # they also have worlds of their own, in `rollbacks.py`
     features = with_mishaps(features | {SAGA} if has_sagas else features, chance, share / 2)
-    return with_checkpoints(with_step_limits(features, chance, share / 2), chance, share / 2)
+    features = with_checkpoints(with_step_limits(features, chance, share / 2), chance, share / 2)
+    return with_cleanups(features, chance, share / 2)
 
 
 def with_mishaps(features: frozenset[str], chance: random.Random, share: float) -> frozenset[str]:
@@ -139,6 +146,11 @@ def with_checkpoints(features: frozenset[str], chance: random.Random, share: flo
     if chance.random() >= share:
         return features
     return features | with_needs([feature for feature in CHECKPOINTS if chance.random() < 0.8], chance)
+
+
+def with_cleanups(features: frozenset[str], chance: random.Random, share: float) -> frozenset[str]:
+    """Return these features, and about that share of the `CLEANUPS`."""
+    return features | {feature for feature in CLEANUPS if chance.random() < share}
 
 
 def with_needs(features: list[str], chance: random.Random) -> frozenset[str]:

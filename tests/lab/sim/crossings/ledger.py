@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._store.interface import CommitBatch
-from tests.lab.sim.crossings import denials, limited_steps, rules, undos
+from tests.lab.sim.crossings import cleanups, denials, limited_steps, rules, undos
 from tests.lab.sim.crossings.checkpoints import Warehouse
 from tests.lab.sim.crossings.pairs import Meetings
 from tests.lab.sim.crossings.runs import Books, Run, follow
@@ -86,7 +86,7 @@ class Ledger(Watcher):
         node, run = self.world.turning, self.books.runs[run_id]
         assert node is not None
         label = work["label"]
-        effect = undos.Effect(run, node, position, label, key)
+        effect = undos.Effect(run, node, position, label, key, self.world.now_us)
         if label.startswith("pay "):
             self.books.payments[label].add(key)
             self.report(rules.unapproved_payment(self, run, label))
@@ -98,10 +98,12 @@ class Ledger(Watcher):
                 rules.repeated_decline(run, label, position),
             )
             self.report(*undos.wrong_effect(self, effect, work), undos.unasked_repetition(effect) if once else None)
+            self.report(*cleanups.early_cleanup(self, effect))
         self.report(rules.repeated_after_restore(self, run, label))
         run.begun[label] += 1
         run.tried.add(label)
         run.failed_before_cancel.discard(label)
+        run.failed.discard(label)
         run.in_doubt.add(label)
         run.positions.add(position)
         self._since_backup.add((run.family, label))
@@ -143,8 +145,9 @@ class Ledger(Watcher):
                     self.world.mark(f"attention: {asked.reason}")
                 self.report(rules.wrong_event(self, run, event, data, asked), undos.wrong_event(self, run, event))
                 self.report(undos.wrong_end(self, run, event), denials.wrong_event(self, run, event, data, asked))
-                self.report(limited_steps.cut_off_while_queued(self, run, event, data, asked))
-                limited_steps.follow_queue(self, run, event, data)
+                self.report(*cleanups.wrong_event(self, run, event, data, asked))
+                cleanups.enter_event(self, run, event, data)
+                limited_steps.count_wait(self, run, event, data)
                 undos.enter_event(self, run, event, data, asked)
                 self.warehouse.enter_event(run, event, data)
                 if event.type == "run.retrying":

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from osprotocol import ApprovalConfig, Context, Saga, Workflow
-from osprotocol.errors import ChildFailedError, InputExpiredError
+from osprotocol.errors import ChildFailedError, InputExpiredError, InvalidTransitionError
 from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import OPTIONS, Draw
@@ -167,14 +167,29 @@ class Chapter:
     async def _effect(self, label: str, **more: Any) -> None:
         await self._ctx.step(self._steps["plain"], {"label": label, **more})
 
-    async def _clean_up(self, label: str, **more: Any) -> None:
-        run = self._ledger.books.runs.get(self._ctx.id)
+    async def _clean_up(self, label: str, first: Work | None = None, **more: Any) -> None:
+        """Execute a cleanup step, perhaps after another operation."""
         is_unwinding = not isinstance(
             sys.exception(), Exception | asyncio.CancelledError | None
         )  # as when it is parked
-        if run is not None and not (run.is_final or is_unwinding or self._has_lost(run)):
+        if (run := self._own_run()) is not None and not is_unwinding:
             run.cleanups.add(label)
-        await self._effect(label, **more)
+        if first is None or first["kind"] in ("sleep", "step"):
+            if first is not None:
+                await self._do(first)
+            await self._effect(label, **more)
+            return
+        # A cancel that arrives during a cleanup withdraws its request, and cancels its child run.
+        try:
+            with suppress(InvalidTransitionError, ChildFailedError):
+                await self._do(first)
+        finally:
+            await self._effect(label, **more)
+
+    def _own_run(self) -> Run | None:
+        """Return the run, unless it has ended or this worker has lost it."""
+        run = self._ledger.books.runs.get(self._ctx.id)
+        return None if run is None or run.is_final or self._has_lost(run) else run
 
     def _has_lost(self, run: Run) -> bool:
         """Return whether this worker has lost the run. It then cancels hosted code, and records nothing of that."""
@@ -188,11 +203,14 @@ class Chapter:
 
     async def _operate_and_unlock(self, work: Work) -> None:
         self._ledger.note(self._ctx.id, FINALLY)
+        label = f"unlock {work['label']}"
+        if (run := self._own_run()) is not None:
+            run.entered.add(label)
         try:
             await self._operate(work)
         finally:
             outage = {"failures": 1} if work["label"].startswith(OUTAGE) else {}
-            await self._clean_up(f"unlock {work['label']}", ms=work["unlock_ms"], **outage)
+            await self._clean_up(label, work.get("before_unlock"), ms=work["unlock_ms"], **outage)
 
     async def _operate(self, work: Work) -> None:
         self._ledger.note(self._ctx.id, *work["features"])

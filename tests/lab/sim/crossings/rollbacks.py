@@ -9,7 +9,14 @@ from osprotocol import Cancel, Retry, Timeout
 from osprotocol.errors import EngineError, InvalidTransitionError, RunError
 from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
-from tests.lab.sim.crossings.features import ORDINARY, with_checkpoints, with_mishaps, with_needs, with_step_limits
+from tests.lab.sim.crossings.features import (
+    ORDINARY,
+    with_checkpoints,
+    with_cleanups,
+    with_mishaps,
+    with_needs,
+    with_step_limits,
+)
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import FINALLY, KINDS, Work, draw_programs
 from tests.lab.sim.crossings.runs import Run
@@ -24,13 +31,15 @@ _STRIKES = ("cancel", "cancel", "force", "pause", "gate", "kill", "kill", "stop"
 _RUNS = 3
 
 
-def _features_of(number: int, mishap_share: float, limit_share: float, checkpoint_share: float) -> frozenset[str]:
+def _features_of(
+    number: int, mishap_share: float, limit_share: float, checkpoint_share: float, cleanup_share: float
+) -> frozenset[str]:
     chance = random.Random(f"saga features {number}")
     rare = chance.choice((0, 0.03, 0.12))
     drawn = [feature for feature in ORDINARY if chance.random() < (0.35 if feature in _OFTEN else rare)]
     features = with_needs([*_ALWAYS, *drawn, chance.choice(("ctx.gather", "ctx.first", "ctx.run"))], chance)
     features = with_step_limits(with_mishaps(features, chance, mishap_share), chance, limit_share)
-    return with_checkpoints(features, chance, checkpoint_share)
+    return with_cleanups(with_checkpoints(features, chance, checkpoint_share), chance, cleanup_share)
 
 
 def _drop_hosted_cleanups(program: list[Work], *, is_hosted: bool = False) -> None:
@@ -45,9 +54,16 @@ class Rollbacks(Crossing):
     """A crossing of `ctx.saga` with a few other features."""
 
     def __init__(
-        self, number: int, *, mishap_share: float = 0.2, limit_share: float = 0.2, checkpoint_share: float = 0.2
+        self,
+        number: int,
+        *,
+        mishap_share: float = 0.2,
+        limit_share: float = 0.2,
+        checkpoint_share: float = 0.2,
+        cleanup_share: float = 0.2,
     ) -> None:
-        super().__init__(f"rollbacks {number}", _features_of(number, mishap_share, limit_share, checkpoint_share))
+        features = _features_of(number, mishap_share, limit_share, checkpoint_share, cleanup_share)
+        super().__init__(f"rollbacks {number}", features)
 
     def _plan_starts(self) -> None:
         blocks = Blocks(self._chance, self._chance.choice((0.5, 0.85)))

@@ -40,17 +40,11 @@ _EXPECTED_ERRORS = {
 _STREAMING = "SELECT run FROM kept_parts UNION SELECT run FROM parts WHERE event IS NOT NULL"
 _JOURNAL = "SELECT number, type, position, name FROM journal WHERE run = ? ORDER BY number"
 _WARNINGS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ? AND level = 'warning'"
-_ERRORS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ? AND level = 'error'"
 
 
 def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked | None) -> str | None:
     """Apply the rules that an event can break."""
     match event.type:
-        case "saga.rolling-back" if data["cause"] == "cut-off":  # the cleanup ends here, and only undos follow
-            run.sagas.was_cut_off = True
-            return _skipped_cleanup(ledger, run)
-        case "run.cancelled" if not run.sagas.was_cut_off:
-            return _skipped_cleanup(ledger, run)
         case "run.failed" if "cannot retry because" in data["message"] and _may_meet_other_retry(ledger, run):
             ledger.world.mark("two retries wanted one child run")
         case "run.failed" if not _is_expected(run, data):
@@ -216,47 +210,16 @@ def _needless_question(ledger: Ledger, asked: Asked) -> str | None:
     return f"{run} asks about the interrupted step {asked.position}, which never began"
 
 
-# ------------------------------------------------------------------ a cancel runs its cleanup, or asks
+# ------------------------------------------------------------------ the policy of a run
 
 
-def _policy_of(ledger: Ledger, run: Run) -> Policy:
+def policy_of(ledger: Ledger, run: Run) -> Policy:
     ((stored,),) = ledger.world.rows("SELECT policy FROM runs WHERE id = ?", run.id)
     return parse_policy(stored)
 
 
 def may_be_forced(ledger: Ledger, run: Run) -> bool:
-    return any(above.id in ledger.forced or not _policy_of(ledger, above).graceful for above in run.ancestry)
-
-
-def _may_skip_cleanup(ledger: Ledger, run: Run) -> bool:
-    """After a timeout that fails a run, only the undos of its sagas run, even if a cancel follows."""
-    runs_only_undos = run.sagas.has_timed_out and _policy_of(ledger, run).on_timeout == "fail"
-    return runs_only_undos or may_be_forced(ledger, run)
-
-
-def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
-    """A cleanup that a cancelled run has reached finishes, or its code or its log gets the error, unless forced."""
-    for run in ledger.runs():
-        unfinished = sorted(run.cleanups - run.done.keys() - run.sagas.undone - run.failed_before_cancel - run.handled)
-        if run.status == "cancelled" and unfinished and not _may_skip_cleanup(ledger, run):
-            ledger.world.mark("a cleanup did not finish")
-            if not any("cleanup" in message for (message,) in ledger.world.rows(_ERRORS, run.id)):
-                yield f"{run} did not finish its cleanup {unfinished}, and its log has no error"
-
-
-def _skipped_cleanup(ledger: Ledger, run: Run) -> str | None:
-    if "charge" not in run.done or not run.begun["charge"] or run.begun["refund"] or run.has_left:
-        return None
-    if _may_skip_cleanup(ledger, run):
-        return None
-    if run.is_cancelling or "run.timed-out" in run.seen:
-        # The time for a cleanup counts from the last claim, and stands still while the run asks.
-        began_us = max(run.seen.get("run.cancelling") or run.seen["run.timed-out"], run.seen["run.claimed"])
-        is_late = ledger.world.now_us - began_us >= _policy_of(ledger, run).graceful_timeout_ms * 1_000 - NOTICED_US
-        if is_late and run.seen.get("run.mismatched", 0) < began_us:
-            return None
-    why = " after a deploy" if "run.mismatched" in run.seen else " after a retry" if "run.retrying" in run.seen else ""
-    return f"{run} was cancelled by {run.cancelled_by}{why}, and ended charged and not refunded"
+    return any(above.id in ledger.forced or not policy_of(ledger, above).graceful for above in run.ancestry)
 
 
 # ------------------------------------------------------------------ a bulk action equals the single ones

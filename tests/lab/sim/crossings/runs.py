@@ -7,6 +7,8 @@ from typing import Any
 
 from osprotocol._lifecycle.state import Event, RunState
 
+_ENDS_OF_PASSES = ("run.parked", "run.recovered", "run.retrying", "run.offered")
+
 
 @dataclass(eq=False)
 class Asked:
@@ -108,10 +110,14 @@ class Run:
         declined: the labels of those that it has tried, and whose terminal failure is committed.
         failed_before_cancel: the labels of those whose last try had failed before any cancel.
         in_doubt: the labels of the effects that began, and did not raise an error of their own.
+        failed: the labels of those whose last try has failed.
+        entered: the labels of the `finally` steps of the `try` blocks that its code has entered and would replay.
         cleanups: the labels of the cleanup steps that its code has reached in this chapter and attempt.
         handled: the labels of those whose failure its code has caught, and has not raised again.
-        queued: the names of its steps that wait for their turn under a limit, by position.
         inputs: the arguments of each chapter.
+        last_cancel_by: a person's or parent's cancel may follow that of a timeout, whom `cancelled_by` then names.
+        cancelling_us: when its first cancel was stored.
+        stopped_since_us: when the pass began that its cancel has met. Older threads were left by an earlier one.
         is_under_way: its first commit is over, so no further event is a copy from its source.
         has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
         is_recovered: it was taken from its last worker, which may not know that yet.
@@ -136,6 +142,9 @@ class Run:
     paused_us: int | None = None
     resumed_alone_us: int = 0
     cancelled_by: str | None = None
+    last_cancel_by: str | None = None
+    cancelling_us: int = 0
+    stopped_since_us: int = 0
     is_under_way: bool = False
     has_left: bool = False
     is_recovered: bool = False
@@ -149,10 +158,11 @@ class Run:
     tried: set[str] = field(default_factory=set)
     declined: set[str] = field(default_factory=set)
     failed_before_cancel: set[str] = field(default_factory=set)
+    failed: set[str] = field(default_factory=set)
+    entered: set[str] = field(default_factory=set)
     in_doubt: set[str] = field(default_factory=set)
     cleanups: set[str] = field(default_factory=set)
     handled: set[str] = field(default_factory=set)
-    queued: dict[str | None, str | None] = field(default_factory=dict)
     inputs: list[dict[str, Any]] = field(default_factory=list)
     requests: dict[str, Asked] = field(default_factory=dict)
     sagas: Sagas = field(default_factory=Sagas)
@@ -233,6 +243,9 @@ class Books:
 
 def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
     """Enter an event of a run. Return the run's own request that it is about, if any."""
+    if event.type == "run.cancelling" and not run.is_cancelling:
+        run.cancelling_us = now_us
+        run.stopped_since_us = max(run.seen.get(kind, 0) for kind in _ENDS_OF_PASSES)
     run.seen[event.type] = now_us
     if event.status is not None:
         run.status = event.status.value
@@ -240,6 +253,7 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
         case "run.started" | "run.continued":
             run.inputs.append(data)
             run.done, run.has_left = {}, False
+            run.entered.clear()
             run.cleanups.clear()
         case "run.claimed" | "run.recovered":
             run.is_recovered = event.type == "run.recovered"
@@ -251,11 +265,15 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
                 run.resumed_alone_us = now_us
         case "run.cancelling" | "run.cancelled":
             run.paused_us, run.cancelled_by = None, run.cancelled_by or data["by"]
+            run.last_cancel_by = data["by"]
         case "run.retrying":
             run.has_left, run.retries_until_us = False, now_us + 150_000
             run.cleanups.clear()
+            if data["error"]["type"] != "RunTimedOutError" or "saga.rolled-back" in run.seen:
+                run.entered.clear()  # otherwise the next attempt continues inside the same blocks
         case "run.offered" if run.is_under_way:
             run.has_left = False
+            run.entered.clear()
             run.cleanups.clear()
         case "record.accepted" if event.name == "osprotocol crash":  # a retry knows it as a crash of this code
             run.lost_codes.add(run.code)
@@ -272,6 +290,7 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
 
 def _follow_failure(run: Run, error: dict[str, Any]) -> None:
     label = error["message"]
+    run.failed.add(label)
     if error.get("terminal") and label in run.tried:
         run.declined.add(label)
     if not run.is_cancelling:

@@ -10,12 +10,13 @@ from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol.errors import EngineError, RunError, WorkerNotFoundError
 from osprotocol.workflow import known_workflows
 from tests.lab.harness import Violation
-from tests.lab.sim.crossings import rules, undos
+from tests.lab.sim.crossings import cleanups, rules, undos
 from tests.lab.sim.crossings.actions import ACTIONS, start_with_bug
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
 from tests.lab.sim.crossings.imports import SAVES
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.limited_steps import CHANGE
+from tests.lab.sim.crossings.long_cleanups import FINAL_TIMEOUT, LONG_CLEANUP, LongCleanups
 from tests.lab.sim.crossings.long_imports import LONG_IMPORT, LongImports
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
@@ -174,6 +175,8 @@ class Crossing:
             "client.backup": self._back_up,
             "event.fix": self._fix,
             LONG_IMPORT: lambda office: LongImports(office, self._stop).provoke(),
+            LONG_CLEANUP: lambda office: LongCleanups(office, self._stop, self._deploy).cancel_runs(),
+            FINAL_TIMEOUT: lambda office: LongCleanups(office, self._stop, self._deploy).let_runs_time_out(),
         }
         for feature, job in {**ACTIONS, **events}.items():
             if feature in self._draw.features:
@@ -312,7 +315,7 @@ class Crossing:
             ledger.look()
             ledger.report(*late_votes(world), *early_timers(world))
             ledger.report(*rules.forgotten_replies(ledger), *rules.dropped_answers(ledger))
-            ledger.report(*rules.remaining_parts(ledger), *rules.unreported_cleanups(ledger))
+            ledger.report(*rules.remaining_parts(ledger), *cleanups.unreported(ledger))
             ledger.report(*undos.unlisted_undos(ledger), *ledger.warehouse.leftovers())
         if not world.problems and self._draw.features & {"task.keep", "workflow.keep"}:
             self._outlast_keep()

@@ -24,14 +24,20 @@ _LOG = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id 
 
 @dataclass
 class Effect:
-    """One call of a step's function. It is at work `until_us`, unless its process dies."""
+    """One call of a step's function. It is at work `until_us`, unless its process dies.
+
+    Attributes:
+        has_failed: the failure of its try was committed before any cancel, as after the step's own timeout.
+    """
 
     run: Run
     node: Node
     position: str
     label: str
     key: str
+    began_us: int
     until_us: float = math.inf
+    has_failed: bool = False
 
 
 def _is_within(position: str | None, block: str) -> bool:
