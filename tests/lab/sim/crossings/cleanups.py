@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 _TEN_SECONDS_US = 10_000_000
 """How long a run that is not cancelled waits for a stopped thread. A stored policy has it for "no limit", too."""
 _ERRORS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ? AND level = 'error'"
+_MOST_FUTILE_CLAIMS = 20
 _NOT_RUN = ("`finally` blocks have not run", "no `finally` block has run")
 
 
@@ -57,6 +58,8 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             yield _without_limit(ledger, run, asked.payload["step"])
         case "request.opened" if asked is not None and asked.kind != "attention" and "cancel.delivered" in run.seen:
             yield f"the cleanup of {run} waits for {asked.prompt}, which nobody will answer"
+        case "run.claimed" if run.futile_claims > _MOST_FUTILE_CLAIMS:
+            yield f"the cancelling {run} is claimed again and again, and gets no further"
         case "run.cancelled" | "run.failed" | "run.completed":
             yield _wrong_status(ledger, run, event, data)
             if (event.type == "run.cancelled" or _is_timeout(event, data)) and not run.sagas.was_cut_off:
@@ -91,6 +94,8 @@ def _is_out_of_time(ledger: Ledger, run: Run) -> bool:
     limit_us = _limit_us(ledger, run)
     if limit_us is None or not run.is_cancelling:
         return False
+    if run.latest_wake_us >= run.cancelling_us + limit_us and _has_logged(ledger, run, "the cancel interrupted"):
+        return True  # the cancel does not wait for a `finally` block that sleeps beyond the limit
     began_us = max(run.cancelling_us, run.seen["run.claimed"])
     return ledger.world.now_us - began_us >= limit_us - NOTICED_US and run.seen.get("run.mismatched", 0) < began_us
 
@@ -184,6 +189,10 @@ def _stopped_below(ledger: Ledger, child: Run) -> Iterator[Effect]:
 def enter_event(ledger: Ledger, run: Run, event: Event, data: Any) -> None:
     """Note which tries have failed, and count what cleanups have met."""
     world, is_cleaning_up = ledger.world, "cancel.delivered" in run.seen
+    if event.type == "run.claimed":
+        run.futile_claims += run.is_cancelling
+    elif not event.type.startswith("run."):
+        run.futile_claims = 0
     match event.type:
         case "step.failed" | "step.retrying" if not run.is_cancelling:
             for effect in ledger.effects_by_run[run]:

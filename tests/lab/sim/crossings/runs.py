@@ -117,6 +117,8 @@ class Run:
         inputs: the arguments of each chapter.
         last_cancel_by: a person's or parent's cancel may follow that of a timeout, whom `cancelled_by` then names.
         cancelling_us: when its first cancel was stored.
+        latest_wake_us: when the last of its sleeps was to end.
+        futile_claims: how often it was claimed in a row while it was cancelling, without getting any further.
         stopped_since_us: when the pass began that its cancel has met. Older threads were left by an earlier one.
         is_under_way: its first commit is over, so no further event is a copy from its source.
         has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
@@ -144,6 +146,8 @@ class Run:
     cancelled_by: str | None = None
     last_cancel_by: str | None = None
     cancelling_us: int = 0
+    latest_wake_us: int = 0
+    futile_claims: int = 0
     stopped_since_us: int = 0
     is_under_way: bool = False
     has_left: bool = False
@@ -279,6 +283,8 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
             run.lost_codes.add(run.code)
         case "step.failed":
             _follow_failure(run, data)
+        case "sleep.started":
+            run.latest_wake_us = max(run.latest_wake_us, data["until"])
         case "step.retrying":
             run.retries_until_us = data["until"]
         case "step.completed" if isinstance(data, str):
