@@ -98,8 +98,10 @@ class Shutdown:
             # Claims that are being committed still get attempts, which the second `begin` parks.
             await worker.writer.drain()
         self.begin()
-        if worker.running.steps:
-            # Recorded before the wait, in case the process is killed during the grace period.
+        has_runs = any(not attempt.claim.is_over for attempt in worker.attempts.values())
+        if worker.running.steps or worker.running.blocking_work or has_runs:
+            # Recorded before the wait, in case the process is killed during the grace period, and so that other
+            # workers leave no run to this one.
             self._record_stop()
         await worker.wait_until_idle(self.remaining_s)
         if worker.running.blocking_work:
