@@ -42,6 +42,12 @@ _QUEUED_STEPS = """
 SELECT r.id FROM runs r JOIN step_waits w ON w.run = r.key JOIN step_limits l ON l.line = w.line
 WHERE w.reserved_until IS NULL AND (l.due_at IS NOT NULL OR l.line IN (SELECT line FROM step_slots))
 """
+_CAN_BE_WOKEN = """
+SELECT 1 FROM runs r WHERE key = ? AND (ready_at IS NOT NULL OR open_requests > 0
+  OR (due_at IS NOT NULL AND due_at <= coalesce(wake_at, retry_at))
+  OR EXISTS (SELECT 1 FROM runs child WHERE child.parent = r.key AND child.ended_at IS NULL)
+  OR EXISTS (SELECT 1 FROM step_waits w WHERE w.run = r.key))
+"""
 _LOOK_EVERY = 40
 
 
@@ -75,6 +81,7 @@ class Watcher:
             if change.state.epoch < epoch or (claimed and change.state.epoch == epoch):
                 world.wrong(f"run {key} was claimed with epoch {change.state.epoch} after {epoch}")
             self._check_pause(node, key, change, types)
+            self._check_cancel(key, change)
             self._owners[key], self._epochs[key] = change.state.owner, change.state.epoch
         self.look_at_places(group)
         if any(_is_fenced(operation) for operation in group.operations):
@@ -100,6 +107,13 @@ class Watcher:
         heard_us = max(self._settled[key], node.stopped_us) + NOTICED_US
         if since is not None and world.now_us > heard_us and types & _MOVES:
             world.wrong(f"run {key} went on in its pause: {types & _MOVES}")
+
+    def _check_cancel(self, key: int, change: Change) -> None:
+        """A cancelling run without a worker is ready, or waits for its own timer, a person, a child or a limit."""
+        state = change.state
+        is_parked = state.cancel == "cancelling" and state.owner is None and not state.is_final
+        if is_parked and not self._world.rows(_CAN_BE_WOKEN, key):
+            self._world.wrong(f"run {state.id} is cancelling and parked, and nothing will wake it")
 
     def look(self) -> None:
         """The file as it is now."""
