@@ -164,10 +164,10 @@ def _is_given(child: Run, labels: set[str]) -> bool:
 
 
 def _stopped_effects(ledger: Ledger, run: Run) -> Iterator[Effect]:
-    """Yield the effects that a run's cancel has stopped, and that are at work on a live worker."""
+    """Yield the effects that a run's cancel has stopped, and that are at work on a live worker within its grace period."""
     patience_us = _limit_us(ledger, run) or _TEN_SECONDS_US
     for effect in ledger.effects_by_run[run]:
-        if effect.until_us <= ledger.world.now_us or not effect.node.is_member:
+        if min(effect.until_us, effect.node.grace_ends_us) <= ledger.world.now_us or not effect.node.is_member:
             continue
         was_stopped_before = effect.has_failed or "." in effect.position  # by its timeout, or perhaps by its group
         is_given_up = was_stopped_before and effect.began_us + patience_us < run.cancelling_us + NOTICED_US
