@@ -10,12 +10,11 @@ import math
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
-from datetime import timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
 from unittest import mock
 
-from osprotocol import Cancel, Execution, current_step, step, task, workflow
+from osprotocol import Execution, current_step, step, task, workflow
 from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.core.phases import Phase
@@ -31,7 +30,7 @@ from tests.oracle.deploys.world import MODULE, World, answer_to, delay_s
 from tests.oracle.lives import Process
 from tests.patience import PATIENCE_S
 
-_NAMES = {"step": step, "task": task, "workflow": workflow, "PATIENT": Cancel(graceful_timeout_ms=timedelta(days=1))}
+_NAMES = {"step": step, "task": task, "workflow": workflow}
 _REQUESTS = "SELECT id, run, position, kind, status, prompt, opened_at FROM requests ORDER BY opened_at, key"
 _IN_MEMORY_MS = 3_600_000
 _MOST_TURNS = 500

@@ -36,7 +36,7 @@ OF_DEFINITIONS = {
     "remove a parameter": {", unused: int = 0": ""},
     "rename a parameter": {"topic: str": "title: Annotated[str, Field(validation_alias='topic')]"},
     "rename a step": {"@step\nasync def do(": "@step(name='do')\nasync def perform(", "(do,": "(perform,"},
-    "rename the workflow": {")\nasync def main(": ", name='main')\nasync def order(", "= main": "= order"},
+    "rename the workflow": {"\nasync def main(": "(name='main')\nasync def order(", "= main": "= order"},
     "add an attribute": {"    code = 1\n": "    code = 1\n    added = 5\n"},
 }
 """Replacements in the source."""

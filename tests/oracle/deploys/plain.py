@@ -50,7 +50,7 @@ class Plain(World):
         self._patch_line, self._is_patched = 0, False
         self._just_patched: set[tuple[int, ...]] = set()
         names = dict.fromkeys(("step", "task", "workflow"), _decorator)
-        with closing(loop), self.loaded(source_of(program, traced=True), "<plain>", PATIENT=None, **names) as module:
+        with closing(loop), self.loaded(source_of(program, traced=True), "<plain>", **names) as module:
             main = loop.create_task(module.entry(self, "topic"))
             if cancel_ms is not None:
                 loop.call_at(cancel_ms / 1_000, main.cancel)
@@ -137,7 +137,7 @@ class Plain(World):
         self.moments.append(self.now_ms())
 
     async def _ask(self, label: str) -> None:
-        self.is_certain &= self.now_ms() < self._cancel_ms  # a cancelled run asks nobody, and ends here
+        self.is_certain &= self.now_ms() < self._cancel_ms  # after a cancel, an engine raises here
         await self.sleep(delay_s(label))
 
     async def wait_for_approval(self, label: str, approvers: Any = None) -> Any:

@@ -75,7 +75,7 @@ class Unpaid:
     label: str""",
 }
 _MAIN = """\
-@workflow(cancel=PATIENT)
+@workflow
 async def main(ctx, topic: str, unused: int = 0):
     errors = []
 {}
@@ -152,7 +152,7 @@ def source_of(program: Block, *, earlier: Block = (), traced: bool = False) -> s
         inner = {"loop": f"{suffix}.{{i{number}}}", "child": ":{at}"}.get(node.kind, suffix)
         blocks = [block(nodes, inner) for nodes in node.blocks]
         if node.kind == "child":
-            children[number] = f"@workflow(cancel=PATIENT)\nasync def child{number}(ctx, at: str):\n{blocks[0]}"
+            children[number] = f"@workflow\nasync def child{number}(ctx, at: str):\n{blocks[0]}"
         code = _STATEMENTS[node.kind].format(
             *blocks,
             n=number,
