@@ -5,16 +5,17 @@ from types import SimpleNamespace
 from unittest.mock import Mock, create_autospec
 
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.core.cancellation import Cancellation
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import LoopUsage, drive
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.pending_work import PendingWork
+from osprotocol._runtime.core.run_scope import RunScope
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.start_barrier import StartBarrier
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import read_journal
@@ -51,7 +52,7 @@ class Rig:
         self.pending_work = PendingWork(self.barrier, self.cursor)
         self.eviction = Eviction(self.barrier, self.write_buffer, self.cursor, self.pending_work)
         self.journal = Journal(self.cursor, self.barrier, self.write_buffer, self.eviction)
-        self.cancellation = Cancellation(self.journal, self.barrier)
+        self.scope = RunScope(self.journal, self.barrier)
         self.diagnostics = Diagnostics(self.scheduler)
 
     @property
@@ -74,7 +75,7 @@ class Rig:
             begun.set()
             coroutine = code(branch) if code else self.scheduler.wait_on(branch, Wait())
             try:
-                return await drive(coroutine, branch, LoopUsage(), self.eviction, self.cancellation, self.diagnostics)
+                return await drive(coroutine, branch, LoopUsage(), self.eviction, self.scope, self.diagnostics)
             except BaseException as error:  # noqa: BLE001 - signals are results here
                 return error
 

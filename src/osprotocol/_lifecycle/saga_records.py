@@ -46,8 +46,6 @@ Cause: TypeAlias = Literal["error", "stop", "cancel", "timeout", "cut-off"]
 - ``timeout``: the run has timed out.
 - ``cut-off``: the run is out of time for its cleanup.
 """
-HALTING_CAUSES: Final = ("timeout", "cut-off")
-"""The causes after which the code never leaves its block, so that only the undos run."""
 
 UNDO: Final = "undo"
 """The ``reason`` in the payload of the attention requests that a rollback opens."""

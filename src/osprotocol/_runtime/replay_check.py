@@ -158,7 +158,7 @@ class ReplayCheck(Attempt):
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
         ending = "it returned" if error is None else ending_with(self, error)
-        if self.cancellation.is_delivered:
+        if self.scope.is_cancelled:
             return  # A cancelled run ends as cancelled, however its code ends.
         # Each of these two calls notes a mismatch if it returns True: the first for a record that is left unclaimed,
         # the second for a step that a crash may have interrupted here.

@@ -3,8 +3,9 @@
 import pytest
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.outcome_queue import Moment, OutcomeQueue
+from osprotocol._runtime.core.waits import Wait
 from tests.runtime.rig import Rig
 
 

@@ -4,8 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.outcome_queue import Moment, OutcomeQueue
+from osprotocol._runtime.core.waits import Wait
 from tests.runtime.rig import Rig, completed
 
 BRANCH = Branch("", None, None)

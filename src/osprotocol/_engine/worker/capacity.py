@@ -23,9 +23,9 @@ from typing import Any, NamedTuple
 
 from osprotocol._engine.workflow_cache import WorkflowCache, Workflows
 from osprotocol._runtime.core.attempt import Attempt, Host
-from osprotocol._runtime.core.branches import Wait
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.pools.slots import Slots
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
 from osprotocol.workflow import Workflow, known_workflows
 

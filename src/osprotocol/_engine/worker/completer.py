@@ -79,7 +79,7 @@ class Completer:
         The run completes, unless it is cleaning up after a cancel, or its result cannot be stored, which fails the
         attempt.
         """
-        if attempt.cancellation.is_cleaning_up:
+        if attempt.scope.is_cleaning_up:
             self._end_cancelled(attempt)
             return
         if attempt.history.recorded and attempt.stop_if_unclaimed("it returned"):
@@ -109,7 +109,7 @@ class Completer:
         if isinstance(error, Unwind):
             return  # The store has failed, or this worker no longer owns the run.
         # Code that has received the cancel may skip recorded calls, so this comes before the check for them.
-        if attempt.cancellation.is_delivered:
+        if attempt.scope.is_cancelled:
             self._end_cancelled(attempt, error)
             return
         if attempt.stop_if_unclaimed(ending_with(attempt, error)):
@@ -180,20 +180,20 @@ class Completer:
 
     def _end_cancelled(self, attempt: Attempt, error: BaseException | None = None) -> None:
         """End a run that is being cancelled, whose code has returned or has raised `error`."""
-        claim, cancellation = attempt.claim, attempt.cancellation
+        claim, scope = attempt.claim, attempt.scope
         if attempt.history.has_open_saga and attempt.stop_if_unclaimed("it ended after the cancel"):
             return  # The run must not end while a recorded saga still has undos to execute.
         if isinstance(error, Exception):
             # This also notes an error of the cleanup for `unfinished_cleanup`, which is read below.
-            is_of_cleanup = cancellation.note_error(error)
+            is_of_cleanup = scope.note_error(error)
             subject = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
             self.log_error(attempt, subject, error)
         # The cancel was waiting for a `finally` block or the like to finish.
-        elif attempt.barrier.is_cancel_held_back:
+        elif attempt.scope.is_cancel_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
         if is_cancelled_by_timeout(claim.state):
             self.errors_by_run[claim.key] = timeout_error(claim.state)
-        self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished_cleanup))
+        self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=scope.unfinished_cleanup))
 
     def end_cut_off(self, attempt: Attempt) -> None:
         """End a cancelled run whose code was halted, so that its only cleanup was the undos of its sagas."""
@@ -334,9 +334,7 @@ class Completer:
                 self._host.writer.execute_nowait(
                     lambda transaction: transaction.apply(attempt.claim.key, c.Note("callback.error", text))
                 )
-        attempt.write_buffer.send(
-            c.ResolveCancel(attempt.claim.epoch, is_vetoed), attempt.cancellation.on_verdict_committed
-        )
+        attempt.write_buffer.send(c.ResolveCancel(attempt.claim.epoch, is_vetoed), attempt.scope.on_verdict_committed)
 
 
 def _misplaced_pause_error(attempt: Attempt, request: RetryLater) -> Exception:

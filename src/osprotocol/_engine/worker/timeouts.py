@@ -22,6 +22,7 @@ from osprotocol._lifecycle.policy import cleanup_limit_us, parse_policy
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.phases import Phase
+from osprotocol._runtime.core.scopes import Reason
 from osprotocol._runtime.core.shield import has_cleanup_code
 from osprotocol._runtime.operations.steps.abandoned_threads import report_running_steps
 from osprotocol._store.operations import Operation
@@ -105,13 +106,13 @@ class Timeouts:
         if _threads_keep_slot(attempt):
             for step in self._host.running.of_run(attempt.claim.key):
                 step.stop()
-            await attempt.cancellation.wait_for_threads_after_timeout()
+            await attempt.scope.wait_for_threads_after_timeout()
             if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
                 return
         # The process pool knows an attempt by its barrier.
         await self._host.processes.stop_steps_of([attempt.barrier])
         command = await self._completer.build_fail_command(attempt, timeout_error(attempt.claim.state), is_retried)
-        is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.barrier.is_paused
+        is_cleaning_up = attempt.scope.is_cleaning_up and not attempt.barrier.is_paused
         if is_cleaning_up or attempt.claim.is_over:
             return
         self._give_up_steps(attempt)
@@ -181,7 +182,7 @@ def _may_have_cleanup(attempt: Attempt) -> bool:
 
 def _threads_keep_slot(attempt: Attempt) -> bool:
     """Return whether the run has threads, which cannot be stopped, and a slot that it must keep until they end."""
-    return bool(attempt.cancellation.threads) and attempt.cancellation.has_concurrency_limit()
+    return bool(attempt.scope.threads) and attempt.scope.has_concurrency_limit()
 
 
 def _uses_sagas(attempt: Attempt) -> bool:
@@ -202,7 +203,7 @@ def _halt(attempt: Attempt) -> None:
     """Have the attempt's sagas roll back. `Worker.end_halted` checks the timeout again afterward."""
     if attempt.claim.phase is Phase.LOADING:
         return  # The timeout is checked again once the journal has been read.
-    if not (attempt.barrier.is_halted or attempt.claim.state.timed_out):
+    if not (attempt.scope.is_stopped or attempt.claim.state.timed_out):
         attempt.write_buffer.send(c.RecordTimeout(attempt.claim.epoch))
-    supervisor_of(attempt).halt("timeout")
+    supervisor_of(attempt).halt(Reason.TIMEOUT)
     attempt.pump()

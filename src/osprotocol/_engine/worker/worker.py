@@ -321,7 +321,7 @@ class Worker:
         """
         if attempt.claim.state.cancel != "cancelling":
             self.check_timeout(attempt)
-        elif attempt.cancellation.is_delivered:
+        elif attempt.scope.is_cancelled:
             self._completer.end_cut_off(attempt)
         else:
             self._timeouts.release_for_cleanup(attempt)

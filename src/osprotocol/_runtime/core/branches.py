@@ -5,21 +5,8 @@ A *branch* is one asyncio task of an attempt: the workflow's function (the *root
 not depend on the order in which branches run. The tasks of the hosted code in a `ctx.host` are not branches, but each
 operation that they call gets a branch and a group of its own.
 
-This module only holds state. `Attempt.spawn` creates branches, `scheduler.py` suspends and resumes them,
-`operations/fan_out/combinators.py` runs groups, and `groups.py` has the rules for stopping them.
-
-A group is *stopped* when one of its branches fails or wins the race. Each other branch then starts nothing new until it
-has received one `CancelledError`, *its cancel*, after which it may run its *cleanup*, such as a `finally` block. The
-cancel of the whole run is a different matter; see `cancellation.py`. Such a branch goes through these stages:
-
-    stage                                   how to tell              may it start an operation?
-    a sibling's failure awaits delivery     may_be_stopped           not yet
-    the group is stopped                    is_stopped               no: the operation raises the cancel
-      but its operation is a cleanup's      is_shielded              that operation continues; `is_stopped` is false
-    it has received its cancel              cancelled_at, and        yes, as its cleanup; `is_stopped` is false
-                                            is_cleaning_up
-
-To *withdraw* an operation is to end it because no code needs its outcome any more.
+This module only holds state. `Attempt.spawn` creates branches, `scheduler.py` suspends and resumes them, and
+`operations/fan_out/combinators.py` runs groups. `scopes.py` has the state of their stops.
 """
 
 import asyncio
@@ -27,7 +14,6 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from enum import StrEnum
 from types import FrameType
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakSet
@@ -35,8 +21,9 @@ from weakref import WeakSet
 from osprotocol._introspection.call_sites import CallSite
 from osprotocol._introspection.stacks import application_frames, frames_of, frames_of_branch, frames_of_workflow
 from osprotocol._runtime.core.claim import Claim, StepRef
+from osprotocol._runtime.core.scopes import Member, Scope
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
 
 RELATED_POSITIONS = "__osp_beside__"
@@ -47,24 +34,6 @@ positions."""
 
 _SHIELDED_OPERATIONS = ("ctx.step", "ctx.start")
 """The operations that a stop does not interrupt in a cleanup block. It does interrupt waits, which may never end."""
-
-
-class Wait(asyncio.Future[Any]):
-    """The future that a branch waits on. Resolve it only through the `Scheduler`, which counts runnable branches.
-
-    Attributes:
-        position: the position of the operation whose outcome is awaited; None for any other wait.
-        is_queued: the outcome is in the journal, and waits for its turn to be delivered.
-        due_at: when a timer resolves the wait; 0 if it has no timer.
-    """
-
-    position: str | None = None
-    is_queued = False
-    due_at = 0
-
-    def set_due_at(self, at: int) -> None:
-        """Set when the wait's timer ends."""
-        self.due_at = at
 
 
 class Join(Wait):
@@ -95,14 +64,20 @@ class HostedCode(Protocol):
         main_task: the task whose result `ctx.host` returns.
         tasks: the tasks of the code, except those inside steps.
         may_continue: during a replay, the code may call another operation without receiving an outcome first.
-        is_over: the `ctx.host` call has ended.
     """
 
     claim: Claim
     main_task: asyncio.Task[Any] | None
     tasks: WeakSet[asyncio.Task[Any]]
     may_continue: bool
-    is_over: bool
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the `ctx.host` call has ended."""
+
+    @property
+    def operations(self) -> Iterable[Branch]:
+        """The branches of the code's unfinished operations."""
 
     async def perform(self, call: CallSite, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any:
         """Execute an operation for one of the code's tasks in a new branch, and return its result."""
@@ -116,7 +91,7 @@ class HostedCode(Protocol):
     def catches_up(self) -> bool:
         """Hold the attempt briefly if the tasks have yet to react to an outcome, and return whether it is held."""
 
-    def stop(self) -> None:
+    def take_over_stop(self) -> None:
         """Cancel the code, because a group has stopped the branch that waits for it."""
 
 
@@ -125,17 +100,14 @@ hosted_code: ContextVar[HostedCode | None] = ContextVar("osprotocol_hosting", de
 branches."""
 
 
-class BranchGroup:
+class BranchGroup(Scope):
     """Branches that can stop each other: those of a gather, a map or a race.
 
     Attributes:
         position: the position of the group. For an operation of hosted code, the position of that operation.
         size: the number of branches.
         stops: whether the first failure of a branch will stop the group. This is an option, and not a state.
-        is_race: the first outcome of any kind stops the group, and what the other branches wait for is withdrawn.
-        is_stopped: the branches may start nothing new.
-        cleans_up: the group is stopped, and its branches may run their cleanup; see `_legacy/stops.py`.
-        failure: the error that stopped the group, if one did.
+        is_race: the first outcome of any kind stops the group.
         failing: the number of failures that are recorded, but not delivered to their branches yet.
         winner: the index of the branch that won the race with a result; None if no branch has, or an error ended it.
         held_back: in a retry, the prefixes of the branches that wait to lose this race again; see `concede_race`.
@@ -156,22 +128,13 @@ class BranchGroup:
     def __init__(self, position: str, size: int, *, stops: bool, is_race: bool) -> None:
         self.position, self.size, self.stops, self.is_race = position, size, stops, is_race
         self.winner: int | None = None
-        self.failure: BaseException | None = None
         self.lag = self.event = self.failing = 0
         self.held_back: frozenset[str] = frozenset()
-        self.is_stopped = self.cleans_up = self.has_code = False
-
-    def note_stop(self, *, cleans_up: bool) -> None:
-        """Mark the group as stopped, so that its branches start nothing new."""
-        self.is_stopped, self.cleans_up = True, cleans_up
+        self.has_code = False
 
     def raise_at_end(self, error: Exception) -> None:
         """Set the `final_error`, unless there is one."""
         self.final_error = self.final_error or error
-
-    def inherit_cause(self, is_race: bool, failure: BaseException | None) -> None:
-        """Copy to the group of a hosted operation why the hosted code is stopped: a lost race, or a `failure`."""
-        self.is_race, self.failure = is_race, failure
 
     def note_lag(self, lag: int, event: int) -> None:
         """Store how late the race's newest outcome is delivered, and the number of the event that records it."""
@@ -199,24 +162,11 @@ class OuterLevel(NamedTuple):
     operations: int  # How many operations the branch had called under that prefix, including the block.
 
 
-class StopEffect(StrEnum):
-    """What the stop of a group means for an operation of one of its branches. The values are stored."""
-
-    PLAIN = "plain"  # A step that is executing returns its outcome. Any other operation raises the cancel.
-    SHIELDED = "shielded"  # The operation continues, or begins, in spite of the stop.
-    CANCELLED = "cancelled"  # The code receives the cancel, even if the operation ends by itself.
-
-
 @dataclass(slots=True, eq=False, repr=False)
-class Branch:
+class Branch(Member):
     """One thread of execution in a run's code: the workflow's function, or a member of a group.
 
     Attributes:
-        prefix: what the positions of the branch's operations begin with, such as ``3.2.``; empty for the root. It is
-            longer while the branch is inside a `ctx.saga` block.
-        parent: the branch that started the group; None for the root.
-        group: the `BranchGroup` that the branch belongs to; None for the root. It is typed as `Any`, because most of
-            its readers know that their branch is not the root.
         identical_calls: functions that return the marks to store in the records of the branch's steps. A replay uses
             the marks to distinguish identical calls of hosted code.
         coroutine: the outermost coroutine that the driver runs for the branch; None until the task has begun.
@@ -225,13 +175,6 @@ class Branch:
         code: the user's coroutine that the branch runs in a group; None for the root, and for a branch that is a single
             operation.
         operation: the name of the last operation that the branch has called, such as ``ctx.step``.
-        cancelled_at: the position at which the stopped branch received its cancel; empty before that. From then on, the
-            groups around the branch do not affect it.
-        handles_cancel: the branch is stopped, and its current operation is inside a block that cleans up. So the code
-            receives the cancel instead of the operation's outcome.
-        is_shielded: the branch is stopped, but its current operation continues, usually because it is part of a
-            cleanup.
-        is_withdrawn: the branch's step was cancelled because no code waits for it any more.
         hosted: the hosted code that the branch waits for in `ctx.host`.
         last_wait: in a race, the branch's last operation that was a wait.
         outer_levels: for each `ctx.saga` block that the branch is in, outermost first, where the branch continues
@@ -242,19 +185,12 @@ class Branch:
         is_in_foreign_await: the branch awaits something other than a context operation.
     """
 
-    prefix: str
-    parent: Branch | None
-    group: Any
     identical_calls: tuple[Callable[[], IdenticalCall], ...] = ()
     coroutine: Any = None
     calling_task: asyncio.Task[Any] | None = None
     count: int = 0
     code: Any = None
     operation: str = ""
-    cancelled_at: str = ""
-    handles_cancel: bool = False
-    is_shielded: bool = False
-    is_withdrawn: bool = False
     hosted: HostedCode | None = None
     last_wait: EndedWait | None = None
     outer_levels: tuple[OuterLevel, ...] = ()
@@ -306,7 +242,7 @@ class Branch:
         self.last_wait = None
         # Move `cancelled_at` to the position of the block.
         if was_cancelled_inside:
-            self.note_cancel()
+            self.note_cancel_at(self.position)
 
     @property
     def base_prefix(self) -> str:
@@ -351,45 +287,15 @@ class Branch:
         """Whether the branch is stopped, and its newest operation is of a kind that continues in a cleanup block."""
         return self.operation in _SHIELDED_OPERATIONS and self.is_stopped and self.may_clean_up
 
-    async def perform(self, operation: Coroutine[Any, Any, Any], *, is_shielded: bool) -> Any:
-        """Await an operation of the branch's code. With `is_shielded`, stopped groups do not affect the operation.
-
-        If a group is stopped meanwhile, `note_stop` sets both flags anew. The caller, `cancellable` in `groups.py`,
-        reads `handles_cancel` afterward.
-        """
-        self.handles_cancel = False
-        self.is_shielded = is_shielded
-        try:
-            return await operation
-        finally:
-            self.is_shielded = False
-
-    def note_stop(self, effect_of: Callable[[Branch], StopEffect]) -> None:
-        """Set `is_shielded` and `handles_cancel` after a group was stopped, if the stop affects this branch's code.
-
-        `effect_of` inspects the code's frames. It is called only for a branch that has code and may run its cleanup.
-        """
-        if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_in_foreign_await:
-            effect = effect_of(self)
-            self.is_shielded, self.handles_cancel = effect is StopEffect.SHIELDED, effect is StopEffect.CANCELLED
-
-    def let_step_finish(self) -> None:
-        """Exempt the branch's current step from the stop, as if the step were already executing."""
-        self.is_shielded = True
-
-    def note_cancel(self) -> None:
-        """Note that the stopped branch receives its cancel now, so that it may call operations again."""
-        self.cancelled_at = self.position
-
     def withdraw_step(self) -> None:
         """Cancel the branch's executing step, for which no code waits any more."""
         assert self.task is not None
-        self.is_withdrawn = True
+        self.note_withdrawal(is_withdrawn=True)
         self.task.cancel()
 
     def end_withdrawal(self) -> None:
         """Undo the cancel of `withdraw_step`, so that the branch can execute further steps."""
-        self.is_withdrawn = False
+        self.note_withdrawal(is_withdrawn=False)
         self.uncancel()
 
     @property
@@ -411,7 +317,6 @@ class Branch:
         """The outermost race in which the branch competes with other branches; None if there is none."""
         outermost, branch = None, self
         while branch.group is not None and branch.parent is not None:
-            # The group of a hosted operation is also marked as a race, but has only one branch.
             if branch.group.is_race and branch.group.size > 1:
                 outermost = branch.group
             branch = branch.parent
@@ -471,32 +376,9 @@ class Branch:
         return self.step is not None or self.is_in_foreign_await or (self.wait is not None and not self.wait.done())
 
     @property
-    def is_stopped(self) -> bool:
-        """Whether a group around the branch is stopped, so that the branch may start nothing new.
-
-        This is false again once the branch has received its cancel, and while its operation is shielded.
-        """
-        return self.group is not None and any(group.is_stopped for group in self._groups())
-
-    @property
-    def is_cleaning_up(self) -> bool:
-        """Whether the branch, or a branch around it, was stopped and has received its cancel."""
-        return bool(self.cancelled_at) or (self.parent is not None and self.parent.is_cleaning_up)
-
-    @property
-    def may_clean_up(self) -> bool:
-        """Whether the branch may clean up after a stop."""
-        return all(group.cleans_up for group in self._groups() if group.is_stopped)
-
-    @property
     def has_concurrent_code(self) -> bool:
         """Whether the workflow's code may run in another branch while this one executes a step."""
         return any(group.has_code for group in self._groups())
-
-    @property
-    def has_lost(self) -> bool:
-        """Whether a race around the branch is over, so that what the branch waits for is withdrawn."""
-        return any(group.is_stopped and group.is_race for group in self._groups())
 
     @property
     def has_lost_to_result(self) -> bool:
@@ -507,12 +389,6 @@ class Branch:
     def may_be_stopped(self) -> bool:
         """Whether a failure that will stop a group around the branch is recorded, but not delivered yet."""
         return self.group is not None and any(group.failing for group in self._groups())
-
-    @property
-    def ended_chapter(self) -> ChapterEnded | None:
-        """The signal with which a sibling branch ended the chapter; None if no sibling did."""
-        failures = (group.failure for group in self._groups())
-        return next((failure for failure in failures if isinstance(failure, ChapterEnded)), None)
 
     @contextmanager
     def undelivered_failure(self, is_failure: bool) -> Iterator[None]:
@@ -529,16 +405,6 @@ class Branch:
         finally:
             if group is not None:
                 group.failing -= 1
-
-    def _groups(self) -> Iterator[BranchGroup]:
-        """Yield the groups whose stop affects the branch, innermost first.
-
-        The search ends at a branch that has received its cancel or is shielded, because its cleanup must continue.
-        """
-        branch: Branch | None = self
-        while branch is not None and branch.group is not None and not (branch.cancelled_at or branch.is_shielded):
-            yield branch.group
-            branch = branch.parent
 
 
 def stack_of(branch: Branch | None) -> list[FrameType]:

@@ -18,12 +18,13 @@ from typing import Any
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._introspection.foreign_awaits import await_location
-from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.core.cancellation import Cancellation
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.phases import PARKED
+from osprotocol._runtime.core.run_scope import RunScope
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.signals import Unwind
 
 abandoned_coroutines: set[Any] = set()
@@ -62,7 +63,7 @@ def drive(
     branch: Branch,
     stall: LoopUsage,
     eviction: Eviction,
-    cancellation: Cancellation,
+    scope: RunScope,
     diagnostics: Diagnostics,
 ) -> Generator[Any, Any, Any]:
     """Run a branch's coroutine to its end as `await` would, and report each suspension to the scheduler.
@@ -75,7 +76,7 @@ def drive(
         branch: the branch that runs the coroutine.
         stall: told when the code is running, so that the worker can name code that blocks the event loop.
         eviction: unwinds a parked run whose code is woken.
-        cancellation: cancels a stopped branch that makes a foreign await.
+        scope: cancels a stopped branch that makes a foreign await.
         diagnostics: reports foreign awaits.
 
     Returns:
@@ -104,7 +105,7 @@ def drive(
                 continue
             # A stopped branch is cancelled at its operations, but this await is not an operation.
             if branch.is_stopped and not claim.is_over:
-                cancellation.cancel_foreign_await(branch)
+                scope.cancel_foreign_await(branch)
             # The branch does not count as runnable until the await ends.
             scheduler.set_awaits_foreign(branch, True)
         elif branch in stall.blocked_s:  # An async step with a timeout has just held the loop.

@@ -25,9 +25,10 @@ from typing import Any, NamedTuple
 from osprotocol._foundation.clock import Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.core.branches import Branch, BranchGroup, Wait
+from osprotocol._runtime.core.branches import Branch, BranchGroup
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.start_barrier import StartBarrier
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.operations import Operation
 

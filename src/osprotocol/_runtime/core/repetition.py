@@ -22,7 +22,7 @@ def is_repeating() -> bool:
         return False
     branch, hosted = attempt.scheduler.current_branch(), hosted_code.get()
     # Workflow code runs in a branch, or in a task of a `ctx.host` that has not ended.
-    if branch is None and (hosted is None or hosted.is_over):
+    if branch is None and (hosted is None or hosted.has_ended):
         return False
     # If the claim is over, the code is being unwound. Otherwise it repeats unless it is past all earlier passes.
     return attempt.claim.is_over or not attempt.journal.is_new(branch)

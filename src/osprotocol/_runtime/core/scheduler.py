@@ -30,10 +30,11 @@ from functools import partial
 from typing import Any
 
 from osprotocol._foundation.tasks import start_task
-from osprotocol._runtime.core.branches import Branch, Join, Wait
+from osprotocol._runtime.core.branches import Branch, Join
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE, Pacer
 from osprotocol._runtime.core.phases import Phase
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.transaction import Change
 

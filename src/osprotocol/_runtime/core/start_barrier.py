@@ -15,14 +15,13 @@ A blocked branch waits in one of these places. When it is resumed, it checks the
     a predicate of `block_matching`           `_waits_by_predicate`   `unblock_matching`
     anything else                             `waiting`               `admit`
 
-The barrier also knows whether the run's cancel has reached the code. `Cancellation` moves it through these stages, and
-every other part reads them from the barrier:
+`RunScope` sets the holds ``cancel`` and ``halt`` and the `shield` from its state (`scopes.py`):
 
-    stage                              is_cancel_pending  is_cancel_held_back  which branches may start something
-    the run is not cancelling          False              False                all
-    earlier outcomes are delivered     True               False                none
-    the cancel waits for a cleanup     True               True                 those that the `shield` covers
-    the code has received the cancel   False              False                all: whatever they start is cleanup
+    state                              which branches may start something
+    `OPEN`, `CANCELLED`                all
+    `CANCEL_DUE`                       none
+    `CANCEL_HELD_BACK`                 those that the `shield` covers
+    `STOPPED`, also if cancelled       those that run undos
 """
 
 from collections.abc import Callable
@@ -31,9 +30,10 @@ from typing import Literal, Protocol, TypeAlias, get_args
 
 from osprotocol._lifecycle.holds import Hold, hold_reason_of
 from osprotocol._lifecycle.transition import is_out_of_time
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE
 from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
 Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt", "halt"]

@@ -4,17 +4,17 @@ The runtime normally drives every coroutine of a workflow itself, and counts ope
 do neither for *hosted* tasks, which run in any order. So:
 
 1. `Hosted.execute` starts *the code*, the coroutine passed to `ctx.host`, in a plain task. The *calling branch*, which
-   has called `ctx.host`, waits in `_wait_for_end`.
+   has called `ctx.host`, waits in `join`.
 2. When a hosted task awaits an operation, `ContextOperation` calls `perform`. The operation runs in a branch of its own
    (`_execute_operation`), at a position that `numbering.py` derives from the call. The task waits on a future.
 3. `execute` returns once the code and all its operations have ended.
 
-Four things end work early:
+A `Hosted` is a scope (`core/scopes.py`), and four things end its work early:
 
     term        what has happened                                     what follows
     withdrawn   a task no longer waits for its operation, as after    `_withdraw` ends that operation
                 an ``asyncio.timeout``
-    stopped     a sibling of the calling branch has failed or won     `stop` cancels the code's task
+    stopped     a sibling of the calling branch has failed or won     `take_over_stop` cancels the code
     cancelled   the run's cancel has reached the calling branch       `_cancel` cancels the code's task
     unwound     the run leaves this worker                            `_cancel_and_wait` cancels it repeatedly
 
@@ -28,10 +28,10 @@ a wrong guess would report a mismatch, such a task gets up to `_REPLAY_TIMEOUT_S
 import asyncio
 import contextvars
 import sys
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 from weakref import WeakSet
 
 from osprotocol._foundation.clock import monotonic_s
@@ -43,11 +43,13 @@ from osprotocol._introspection.stacks import application_frames
 from osprotocol._runtime.core.accounting import record_unread_answer
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import discard
-from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Wait, Withdrawn, hosted_code
-from osprotocol._runtime.core.cancellation import Straggler
+from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Withdrawn, hosted_code
 from osprotocol._runtime.core.groups import stop_group
 from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.core.scopes import Reason, Scope, Stop
 from osprotocol._runtime.core.start_barrier import SETTLE_ITERATIONS
+from osprotocol._runtime.core.stragglers import Straggler
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.hosting.lineage import lineage, tracking_lineage
 from osprotocol._runtime.hosting.numbering import Numbering, subject_of_next
 from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber
@@ -100,22 +102,11 @@ def recent_snapshots() -> dict[str, Snapshot]:
     return {} if hosted is None else hosted.snapshots
 
 
-class _StopCause(NamedTuple):
-    """Why a group has stopped the branch that waits for hosted code.
-
-    Attributes:
-        has_lost_race: whether another branch has won a race.
-        chapter_end: the signal with which another branch has ended the chapter, if one has.
-    """
-
-    has_lost_race: bool
-    chapter_end: ChapterEnded | None
-
-
-class Hosted:
+class Hosted(Scope):
     """One call of `ctx.host`: the code's tasks, and the operations that they have called.
 
-    The interpreter knows this class only as the protocol `HostedCode` (`core/branches.py`).
+    The interpreter knows this class only as the protocol `HostedCode` (`core/branches.py`). The scope is cancelled
+    with `main_task`, and ends when `ctx.host` returns or raises. Tasks that outlive it can call no operation.
 
     Attributes:
         attempt: the attempt whose code called `ctx.host`.
@@ -124,24 +115,22 @@ class Hosted:
         numbering: assigns positions to the operations.
         tasks: the code's asyncio tasks, except those inside steps.
         may_continue: whether replayed code may still call an operation without getting an outcome first.
-        is_over: whether `ctx.host` has returned or raised. Tasks that outlive it can call no operation.
         snapshots: the newest snapshot of each object that the code's steps share, by name; for `shared_state.py`.
         _branch: the calling branch.
         _swaps: the positions that `renumbering.py` has exchanged after an edit.
         _wait: what `_branch` waits on until something ends.
         _open_operations: the branch of each unfinished operation, with the group through which it can be stopped.
-        _withdrawn: the withdrawn operations that have not ended. Each has a `Straggler` (`core/cancellation.py`), which
+        _withdrawn: the withdrawn operations that have not ended. Each has a `Straggler` (`core/stragglers.py`), which
             keeps later work from beginning until it is removed.
         _withheld_outcomes: the futures of replayed operations that were withdrawn in an earlier pass. They get no
             result.
         _callers: the tasks that are waiting for an operation.
         _exposed: futures for the end of each running step whose early parts, such as tokens, the code has seen.
         _has_code_ended: whether `main_task` has ended, and no cleanup of other tasks is awaited.
-        _has_seen_cancel: whether `main_task` was cancelled before it had ended.
+        _is_interrupted: whether a cancel or stop has reached `_branch`, even after `main_task` had ended.
         _has_skipped_cleanup: whether `_report_skipped_cleanup` has logged its line.
         _is_behind: whether the code's tasks have yet to begin, or to react to an outcome; see `catches_up`.
         _chapter_end: the signal with which one of the operations has ended the chapter.
-        _stop_cause: why `_branch` was stopped; None unless it was, and may run its cleanup.
         _rejections: how many operations were rejected because the code should have ended.
         _outer: the `ctx.host` around this one, if any.
         _activity_count, _active_at: the number of calls of `note_activity`, and the time of the last one.
@@ -161,15 +150,13 @@ class Hosted:
 
         # The code.
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
-        self.is_over = False
         self.main_task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self._has_code_ended = False
-        self._has_seen_cancel = False
+        self._is_interrupted = False
         self._has_skipped_cleanup = False
         self._is_behind = True
         self._chapter_end: ChapterEnded | None = None
-        self._stop_cause: _StopCause | None = None
 
         # Its operations.
         self._open_operations: dict[Branch, BranchGroup] = {}
@@ -213,10 +200,11 @@ class Hosted:
         try:
             with tracking_lineage(self.attempt.worker.loop):
                 if self._branch.is_stopped:
-                    self.stop()
-                signal = await self._wait_for_end(task)
+                    self.take_over_stop()
+                signal = await self._join_code(task)
         finally:
-            self.is_over = True
+            was_cancelled = self.is_cancelled
+            self.move("end")
             self.snapshots.clear()
             self._branch.set_hosted(None)
             if self.attempt.host_ends is not None:
@@ -228,44 +216,47 @@ class Hosted:
             if self.attempt.caller.generated_values is not None:
                 # The code after `ctx.host` may use the UUIDs and random numbers that were generated inside it.
                 self.attempt.caller.generated_values.join(self.position)
-        # A stop overrides whatever the code has returned or raised. `stop` has its two forms.
-        if self._stop_cause is not None or isinstance(signal, BranchStopped):
+        # A stop overrides whatever the code has returned or raised. `take_over_stop` has its two forms.
+        if self.stopped_by is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
         # The cancel came after the code had ended, so the caller of `ctx.host` gets it.
-        if signal is not None and not self._has_seen_cancel:
+        if signal is not None and not was_cancelled:
             raise signal from (None if task.cancelled() else task.exception())
         if self._chapter_end is not None and not task.cancelled() and isinstance(task.exception(), BaseExceptionGroup):
             raise self._chapter_end  # A task group has wrapped the signal in an exception group.
         return task.result()
 
-    async def _wait_for_end(self, task: asyncio.Task[Any]) -> BaseException | None:
-        """Wait until the code and its operations have ended, and pass any cancel or stop on to the code.
+    async def _join_code(self, task: asyncio.Task[Any]) -> BaseException | None:
+        try:
+            return await self.join(self.attempt.scheduler, self._branch)
+        except Unwind:
+            await self._cancel_and_wait(task)
+            raise
 
-        Returns:
-            The last cancel or stop that reached the calling branch meanwhile; None if there was none.
-        """
-        attempt, signal = self.attempt, None
-        while True:
-            self._has_code_ended = task.done() and not self._watch_unwinding_tasks()
-            if self._has_code_ended and not self._open_operations:
-                return signal
-            # Once the code has ended, nobody waits for the remaining operations. But a step that the code has seen
-            # parts of must finish, unless the code was cancelled or stopped.
-            was_interrupted = signal is not None or self._stop_cause is not None
-            if self._has_code_ended and (was_interrupted or not self._exposed):
-                self._withdraw_all()
-            self._wait = Wait()
-            try:
-                await attempt.scheduler.wait_on(self._branch, self._wait)
-            except Unwind:
-                await self._cancel_and_wait(task)
-                raise
-            except (asyncio.CancelledError, BranchStopped) as raised:
-                # `is_delivered` tells the run's cancel from others, such as that of an ``asyncio.timeout``.
-                if isinstance(raised, asyncio.CancelledError) and attempt.cancellation.is_delivered:
-                    self._cancel_withdrawn()
-                signal = raised
-                self._cancel(str(raised))
+    @property
+    def operations(self) -> Iterable[Branch]:
+        return self._open_operations
+
+    def next_wait(self, branch: Branch) -> Wait | None:
+        """Return a wait for the end of the code or of one of its operations."""
+        assert self.main_task is not None
+        self._has_code_ended = self.main_task.done() and not self._watch_unwinding_tasks()
+        if self._has_code_ended and not self._open_operations:
+            return None
+        # Once the code has ended, nobody waits for the remaining operations. But a step that the code has seen parts of
+        # must finish, unless the code was cancelled or stopped.
+        if self._has_code_ended and (self._is_interrupted or self.is_stopped or not self._exposed):
+            self._withdraw_all()
+        self._wait = Wait()
+        return self._wait
+
+    def pass_on(self, signal: BaseException, wait: Wait) -> None:
+        """Cancel the code."""
+        self._is_interrupted = True
+        # The run's cancel is not the only one; an ``asyncio.timeout`` raises the same error.
+        if isinstance(signal, asyncio.CancelledError) and self.attempt.scope.is_cancelled:
+            self._cancel_withdrawn()
+        self._cancel(str(signal))
 
     def _watch_unwinding_tasks(self) -> bool:
         """Arrange to be woken by the tasks that still clean up after the run's cancel. Return whether any do.
@@ -273,11 +264,11 @@ class Hosted:
         The main task may end first, because `asyncio.gather` raises as soon as one of its tasks does.
         """
         attempt = self.attempt
-        if not (self._has_seen_cancel and attempt.cancellation.is_delivered):
+        if not (self.is_cancelled and attempt.scope.is_cancelled):
             return False
         cancelled = (task for task in self.tasks if task.cancelling() and task not in attempt.scheduler.branches)
         unwinding = [task for task in cancelled if any(application_frames(task))]
-        if not unwinding or not attempt.cancellation.lets_others_clean_up():
+        if not unwinding or not attempt.scope.lets_others_clean_up():
             return False
         for task in unwinding:
             # This method runs repeatedly, and the callback must be registered only once.
@@ -287,7 +278,7 @@ class Hosted:
 
     def _on_unwound(self, task: asyncio.Task[Any]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
-            self.attempt.cancellation.note_error(error)  # Nothing awaits the task, so the error would be lost.
+            self.attempt.scope.note_error(error)  # Nothing awaits the task, so the error would be lost.
         self._wake()
 
     @property
@@ -328,12 +319,12 @@ class Hosted:
             if branch.wait is not None and branch.step is None:
                 self.attempt.scheduler.cancel_branch(branch)
 
-    def stop(self) -> None:
+    def take_over_stop(self) -> None:
         """Cancel the code, because a group has stopped the branch that called `ctx.host`."""
         branch = self._branch
         if branch.may_clean_up:
-            self._stop_cause = _StopCause(branch.has_lost, branch.ended_chapter)
-            self.attempt.cancellation.begin_cleanup(branch)
+            self.stop(Stop(Reason.LOST_RACE if branch.has_lost else Reason.FAILURE, branch.ended_chapter))
+            self.attempt.scope.begin_cleanup(branch)
             self._cancel("its branch was stopped")
         elif self._wait is not None:
             self.attempt.scheduler.throw(self._wait, BranchStopped())
@@ -344,14 +335,15 @@ class Hosted:
         def cancel() -> None:
             assert self.main_task is not None
             # A stop lets a branch finish its cleanup, but asyncio raises a cancel wherever a task waits.
-            if self._stop_cause is not None and self._is_any_caller_in_cleanup:
+            if self.stopped_by is not None and self._is_any_caller_in_cleanup:
                 self._report_skipped_cleanup(_STOPPED_CLEANUP)
-            self._has_seen_cancel |= self.main_task.cancel(reason)
+            if self.main_task.cancel(reason):
+                self.move("cancel")
             self.note_activity()
             self.attempt.barrier.let_hosted_tasks_settle()
 
         # `history.cancel.at` is None unless this pass replays a recorded cancel.
-        is_new_cancel_of_run = self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None
+        is_new_cancel_of_run = self.attempt.scope.is_cancelled and self.attempt.history.cancel.at is None
         if is_new_cancel_of_run:
             cancel()  # A new cancel of the run must not wait, because the code's steps may be running.
         else:
@@ -383,9 +375,9 @@ class Hosted:
             task.exception()  # Retrieve the exception, or asyncio would log it.
 
     def _wake(self, _: object = None) -> None:
-        """Make `_wait_for_end` check again whether everything has ended."""
+        """Make `join` check again whether everything has ended."""
         wait = self._wait
-        if wait is not None and not self.is_over:
+        if wait is not None and not self.has_ended:
             self.attempt.scheduler.resolve(wait)
 
     # ------------------------------------------------------------ its operations
@@ -424,7 +416,7 @@ class Hosted:
         outcome: asyncio.Future[Any] = attempt.worker.loop.create_future()
         # The operation is the first of its branch. A group with only that branch lets `_withdraw` stop it.
         position = f"{prefix}1"
-        group = BranchGroup(position, 1, stops=True, is_race=True)
+        group = BranchGroup(position, 1, stops=True, is_race=False)
         # The task is created here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller_lineage = self.numbering.caller
@@ -453,7 +445,7 @@ class Hosted:
                 # take the `CancelledError` for an error of the code that it called.
                 task.cancel()
                 await asyncio.sleep(0)
-            elif branch not in self._open_operations and is_request and not attempt.cancellation.is_delivered:
+            elif branch not in self._open_operations and is_request and not attempt.scope.is_cancelled:
                 # The request has ended, but its caller was cancelled before it could read the answer.
                 with suppress(Unwind):
                     record_unread_answer(attempt.journal, branch.position, attempt.stop_for_mismatch)
@@ -529,7 +521,7 @@ class Hosted:
         finally:
             del self._open_operations[branch]
             if branch in self._withdrawn:
-                attempt.cancellation.remove(self._withdrawn.pop(branch))
+                attempt.scope.remove(self._withdrawn.pop(branch))
             self.note_activity()
             self._wake()
 
@@ -546,23 +538,21 @@ class Hosted:
         attempt = self.attempt
         if attempt.claim.is_over or branch in self._withdrawn or branch not in self._open_operations:
             return
-        if attempt.cancellation.is_delivered and not branch.is_suspended:
+        if attempt.scope.is_cancelled and not branch.is_suspended:
             # A cancel is raised where the branch waits, so try again until it does.
             attempt.worker.loop.call_soon(self._withdraw, branch, group)
             return
-        self._withdrawn[branch] = attempt.cancellation.add_hosted(f"{branch.prefix}1")
-        if attempt.cancellation.is_delivered:
+        self._withdrawn[branch] = attempt.scope.add_hosted(f"{branch.prefix}1")
+        if attempt.scope.is_cancelled:
             attempt.scheduler.cancel_branch(branch)
-        elif self._chapter_end is not None or self._stop_cause is not None:
+        elif self._chapter_end is not None or self.stopped_by is not None:
             # Running steps finish first. At the end of a chapter, open requests carry over to the next one.
-            cause = self._stop_cause or _StopCause(has_lost_race=False, chapter_end=self._chapter_end)
-            group.inherit_cause(cause.has_lost_race, cause.chapter_end)
-            stop_group(attempt, group)
+            stop_group(attempt, group, self.stopped_by or Stop(Reason.FAILURE, self._chapter_end))
         elif branch.step is not None and not branch.is_stopped:
             branch.withdraw_step()
         else:
             # Passing the branch saves a search for nested branches, which it has only if it waits on a `Join`.
-            stop_group(attempt, group, None if type(branch.wait) is Join else branch)
+            stop_group(attempt, group, Stop(Reason.WITHDRAWAL), None if type(branch.wait) is Join else branch)
 
     def branch_for(self, call: CallSite, *arguments: Any) -> Branch:
         """Return a branch that only supplies the position of an operation that returns at once, like `ctx.now()`."""
@@ -581,7 +571,7 @@ class Hosted:
         if isinstance(running_code, RunningStep):
             name, _, _ = call
             raise WrongTaskError(name, location_of(call), running_code.name)
-        if self.is_over or self.attempt.claim.is_over or self._branch.is_stopped:
+        if self.has_ended or self.attempt.claim.is_over or self._branch.is_stopped:
             self._rejections += 1
             is_cleaning_up = isinstance(sys.exception(), asyncio.CancelledError)
             # Parking also cancels tasks, but skips no cleanup, so the code must have ended by itself.
@@ -606,7 +596,7 @@ class Hosted:
 
     def note_activity(self) -> None:
         """Mark the attempt as busy and restart the idle check, so that the run is not parked while its code works."""
-        if self.is_over:
+        if self.has_ended:
             return
         self._activity_count += 1
         self._active_at = monotonic_s()

@@ -12,7 +12,8 @@ from functools import partial
 from typing import Any
 
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._store.interface import Reader
 from osprotocol._values.large import LoadedRecord, large_value_in, needs_loading, with_loaded_value
 

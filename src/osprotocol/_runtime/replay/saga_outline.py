@@ -42,7 +42,7 @@ from osprotocol._runtime.replay.saga_blocks import (
 )
 from osprotocol._runtime.stored.markers import AbandonedSaga
 
-_INTERRUPTION_CAUSES = ("cancel", *saga_records.HALTING_CAUSES)
+_INTERRUPTION_CAUSES = ("cancel", "timeout", "cut-off")
 """The causes of a rollback that come from outside the code: a cancel, the run's timeout, or the end of its cleanup
 time."""
 

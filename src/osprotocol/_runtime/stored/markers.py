@@ -26,7 +26,7 @@ _PREFIX = "osprotocol "
 
 @dataclass(frozen=True)
 class Cleanup:
-    """A stopped branch was cancelled here. What follows in that branch is its cleanup (`core/cancellation.py`)."""
+    """A stopped branch was cancelled here. What follows in that branch is its cleanup (`core/run_scope.py`)."""
 
     name: ClassVar[str] = "osprotocol cleanup"
 

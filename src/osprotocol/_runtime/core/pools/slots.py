@@ -12,9 +12,10 @@ ended. A released slot goes directly to a waiting step, so no new step can overt
 from collections import deque
 from collections.abc import Callable
 
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.core.waits import Wait
 
 
 class Slots:

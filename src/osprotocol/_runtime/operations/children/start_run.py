@@ -12,7 +12,8 @@ from typing import Any
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.children.run_call import RunCall, has_input
 from osprotocol._runtime.operations.losses import report_losses

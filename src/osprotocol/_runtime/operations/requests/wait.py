@@ -15,8 +15,9 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.open_request import check_open_request_limit
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.outcome_queue import Moment
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.operations.store_reads import await_read, start_read
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Reader
@@ -119,7 +120,7 @@ class RequestWait(ABC):
         attempt = self.attempt
         if isinstance(operation.error, StoreError | FencedError):
             attempt.claim.lose(operation.error)
-        elif isinstance(operation.error, InvalidTransitionError) and not attempt.cancellation.is_delivered:
+        elif isinstance(operation.error, InvalidTransitionError) and not attempt.scope.is_cancelled:
             pass  # a cancel came first, and is delivered to this wait
         elif operation.error is not None:
             attempt.scheduler.throw(self._wait, operation.error)

@@ -46,9 +46,6 @@ class AbandonedBlocks:
         """What the journal says about each block, by the block's position."""
         return self._attempt.history.saga_blocks()
 
-    def __contains__(self, block: OpenBlock) -> bool:
-        return block.position in self._abandoned_by_position
-
     def add(self, block: OpenBlock) -> None:
         """Mark a block as abandoned."""
         self._abandoned_by_position[block.position] = block

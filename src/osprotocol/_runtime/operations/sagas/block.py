@@ -11,6 +11,9 @@ from typing import NamedTuple
 
 from osprotocol._lifecycle.saga_records import body_prefix, rollback_prefix
 from osprotocol._runtime.calls.describe import CallArguments
+from osprotocol._runtime.core.branches import Branch, RollbackWait
+from osprotocol._runtime.core.scopes import Scope
+from osprotocol._runtime.core.waits import Wait
 from osprotocol.workflow import StepDefinition
 
 
@@ -37,8 +40,10 @@ class Undo(NamedTuple):
 
 
 @dataclass(eq=False)
-class OpenBlock:
+class OpenBlock(Scope):
     """A saga block that has neither completed nor finished its rollback.
+
+    Its scope is stopped when the rollback begins, and ends with it.
 
     Attributes:
         position: the position of the `ctx.saga` call.
@@ -47,6 +52,7 @@ class OpenBlock:
         outer: the block that directly contains this block; None if it is not nested.
         inner_positions: the positions of the open blocks directly inside this block.
         undos: the registered undos, including those of inner blocks that have completed.
+        join_wait: the wait of the branch that is leaving the block; None until it waits for the rollback.
     """
 
     position: str
@@ -54,6 +60,19 @@ class OpenBlock:
     outer: OpenBlock | None
     inner_positions: set[str] = field(default_factory=set)
     undos: list[Undo] = field(default_factory=list)
+    join_wait: Wait | None = None
+
+    @property
+    def is_code_halted(self) -> bool:
+        """Whether the block rolls back without its code, which never continues."""
+        return self.stopped_by is not None and self.stopped_by.reason.halts
+
+    def next_wait(self, branch: Branch) -> Wait | None:
+        """Return a wait for the end of the rollback. Halted code waits for ever."""
+        if self.has_ended and not self.is_code_halted:
+            return None
+        self.join_wait = RollbackWait()
+        return self.join_wait
 
     @property
     def body_prefix(self) -> str:

@@ -32,8 +32,9 @@ from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_RE
 from osprotocol._runtime.calls.describe import Arguments, DescribedStep, OperationCall, copy_arguments, unwrap_partial
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
-from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch, Wait
+from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch
 from osprotocol._runtime.core.groups import may_begin_cleanup
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
 from osprotocol._runtime.operations.sagas.block import OpenBlock, Undo
 from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN_PROBLEM, supervisor_of
@@ -297,15 +298,15 @@ class EmbeddedSaga(Saga):
     async def _roll_back(self, block: OpenBlock, error: BaseException) -> None:
         """Run the block's undos. If a cancel arrives meanwhile, raise it afterward in place of `error`."""
         self._branch.note_operation("ctx.saga")
-        cancel = await self._supervisor.roll_back(block, self._cause_of(error)).join(self._branch)
+        signal = await self._supervisor.roll_back(block, self._cause_of(error), self._branch)
         self._branch.leave_block()
         vars(error).setdefault(RELATED_POSITIONS, []).append(block.position)  # so that a retry begins the block again
-        if cancel is not None:
-            raise cancel
+        if isinstance(signal, asyncio.CancelledError):  # The branch notices a stop at its next operation.
+            raise signal
 
     def _cause_of(self, error: BaseException) -> Cause:
         """Return the cause to record for the rollback that `error` starts."""
-        if self._attempt.cancellation.is_delivered:
+        if self._attempt.scope.is_cancelled:
             return "timeout" if is_cancelled_by_timeout(self._attempt.claim.state) else "cancel"
         is_stopped = isinstance(error, asyncio.CancelledError) and self._branch.is_cleaning_up
         return "stop" if is_stopped else "error"

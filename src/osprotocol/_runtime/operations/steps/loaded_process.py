@@ -11,7 +11,7 @@ A *session* is the worker's handle on one step process (`ProcessSession` in `_ru
 import asyncio
 
 from osprotocol._foundation.tasks import start_task
-from osprotocol._runtime.core.branches import Wait
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.processes.calls import dump_call
 from osprotocol.errors import UsageError

@@ -97,7 +97,7 @@ class Try:
         self.started_at = call.attempt.worker.clock.now()
         self.step: RunningStep | None = None
         # A try that begins after the run's code has received its cancel is part of the cleanup.
-        self._is_cleanup = call.attempt.cancellation.is_delivered
+        self._is_cleanup = call.attempt.scope.is_cancelled
         self.abandoned_thread: asyncio.Future[Any] | None = None
         self._has_thread = False  # whether a thread has picked up the call
         self._is_discarded = False  # whether `failure_entry` records a discarded result, of which a retry warns
@@ -140,7 +140,7 @@ class Try:
     @property
     def is_cancelled(self) -> bool:
         """Whether the run's code has received its cancel since the try began. No cancel reaches a saga's undo."""
-        return self._call.attempt.cancellation.is_delivered and not (self._is_cleanup or self._call.branch.rolls_back)
+        return self._call.attempt.scope.is_cancelled and not (self._is_cleanup or self._call.branch.rolls_back)
 
     # ----------------------------------------------------------------- recording
 
@@ -341,7 +341,7 @@ class Try:
         # A run in a limit's queue, or its child, must not free its slot while this thread is still executing.
         may_have_concurrency_limit = attempt.claim.state.line is not None or attempt.claim.state.parent is not None
         if may_have_concurrency_limit:
-            attempt.cancellation.watch_thread(future, step.ref)
+            attempt.scope.watch_thread(future, step.ref)
         try:
             value = await asyncio.shield(future)
         except asyncio.CancelledError:
@@ -416,9 +416,9 @@ class Try:
             return
         # Whether workflow code continues after this step, as a cleanup does. A rollback waits for threads by itself,
         # and halted code never continues.
-        has_successor_in_code = is_stopped_by_run and not (call.branch.rolls_back or attempt.barrier.is_halted)
-        if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
-            attempt.cancellation.add_thread(call.position, call.name, future)  # what follows waits for the thread
+        has_successor_in_code = is_stopped_by_run and not (call.branch.rolls_back or attempt.scope.is_stopped)
+        if has_successor_in_code or attempt.scope.has_concurrency_limit():
+            attempt.scope.add_thread(call.position, call.name, future)  # what follows waits for the thread
 
     def _record_late(self, future: asyncio.Future[Any]) -> None:
         """Record the outcome of an abandoned thread that has ended."""

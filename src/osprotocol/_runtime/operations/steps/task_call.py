@@ -76,9 +76,7 @@ class PlainTaskCall(StepCall):
         """Return a journal entry for this call, with the full digest unless the entry is an ordinary success."""
         # A retry of the run has to match this record with a call, and needs the full digest for that. Even a success
         # may be followed by a retry, if the worker has lost the run or the run was cancelled.
-        may_be_retried = (
-            type != "step.completed" or self.attempt.claim.is_over or self.attempt.cancellation.is_delivered
-        )
+        may_be_retried = type != "step.completed" or self.attempt.claim.is_over or self.attempt.scope.is_cancelled
         if may_be_retried:
             self._describe_fully()
         return super().entry(type, value, started_at)

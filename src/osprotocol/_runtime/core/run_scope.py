@@ -1,23 +1,15 @@
-"""Delivers a run's cancel to its code, and makes new work wait for work that was stopped but has not ended.
+"""`RunScope`, the outermost scope: it delivers the run's cancel, is halted, and owns the stragglers.
 
-`Cancellation` has two sections:
+`scopes.py` says what each stop does. Once `RunState.cancel` is ``cancelling``, `update` makes the cancel due.
+`Attempt.pump` then calls `hold_back_for_cleanup`, and if the code is in no cleanup or has finished it, `deliver`.
 
-1. The run's cancel. Once `RunState.cancel` is ``cancelling``, `update` holds the attempt. `Attempt.pump` then tries
-   `hold_back_for_cleanup`: if the code is already in a cleanup, such as a `finally` block, the cancel is *held back*
-   until that has ended (`shield.py`). Otherwise, or afterward, it calls `deliver`, which raises `CancelledError` in the
-   code.
-2. Stragglers. The code receives a cancel or a timeout at once, as it does in a replay. But a step's thread, a child run
-   or an operation of `ctx.host` may take longer to end. Operations add such work as a *straggler*. The operations that
-   follow it, its *successors*, wait in `Attempt.pass_boundary` (`predecessor_of`, `wait_for`), so that a cleanup does
-   not overlap the work that it cleans up.
-
-A *stopped branch* is different from a cancelled run: a sibling in its gather or race has failed or won (`groups.py`).
+Operations add the work that outlasts a stop with `add_thread`, `add_child` and `add_hosted`. The operations that follow
+it, its *successors*, join this scope in `Attempt.pass_boundary`.
 """
 
 import asyncio
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, NoReturn, Protocol
 
 from osprotocol._foundation.clock import US_PER_S
@@ -26,14 +18,16 @@ from osprotocol._legacy.stops import cancel_spared_cleanups
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_cancelled_by_timeout
 from osprotocol._lifecycle.policy import cleanup_limit_us, parse_policy
-from osprotocol._lifecycle.positions import are_concurrent, group_of, groups_around, host_of, next_position
+from osprotocol._lifecycle.positions import group_of, host_of, next_position
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.branches import Branch, StopWait, Wait
+from osprotocol._runtime.core.branches import Branch, StopWait
 from osprotocol._runtime.core.claim import StepRef
 from osprotocol._runtime.core.journal import Journal
-from osprotocol._runtime.core.outcome_queue import OutcomeQueue
+from osprotocol._runtime.core.scopes import Reason, Scope, State, Stop
 from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
 from osprotocol._runtime.core.start_barrier import StartBarrier
+from osprotocol._runtime.core.stragglers import Straggler, Stragglers
+from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import CANCEL
@@ -43,26 +37,8 @@ from osprotocol._store.operations import Operation
 BRANCH_STOPPED_MESSAGE = "another branch has finished first or failed"
 """The message of the `CancelledError` that a branch receives when its group is stopped."""
 _PATIENCE_US = 10 * US_PER_S
-
-
-@dataclass(eq=False, slots=True)
-class Straggler:
-    """An operation that was stopped and has not ended.
-
-    Attributes:
-        step: the name of the step, if the operation is one that still executes in a thread.
-        until: when the successors begin even if the operation has not ended; None if they wait without a limit.
-        keeps_slot: it is a thread of a run under a concurrency limit, so the run keeps its slot until the thread ends.
-        on_end: called when the straggler is removed.
-        waits: the waits of the successors.
-    """
-
-    position: str
-    step: str | None = None
-    until: int | None = None
-    keeps_slot: bool = False
-    on_end: Callable[[], None] = lambda: None
-    waits: list[Wait] = field(default_factory=list)
+_NO_STRAGGLERS = Stragglers()
+"""Shared by the attempts that have never had one."""
 
 
 class Draining(Protocol):
@@ -72,12 +48,12 @@ class Draining(Protocol):
         """End the operation, because its outcome is no longer needed."""
 
 
-class Cancellation:
-    """The cancel of a run, and the work that was stopped and has not ended.
+class RunScope(Scope):
+    """The scope of an attempt. It `is_cancelled` once its code has the run's cancel, and `is_stopped` if halted.
 
     Attributes:
-        is_delivered: the code has received the run's cancel, so whatever it does from then on is cleanup.
-        stragglers: the work that was stopped and has not ended. The dictionary serves as an ordered set.
+        cleanup_began_at: when a time limit for the cleanup last started over; 0 if it has not.
+        stragglers: the work that was stopped and has not ended.
         draining: by position, the operations that the stop of a group does not interrupt.
         threads: for each step that executes in a thread, the future of its end. It is filled only if the run may be
             under a concurrency limit.
@@ -86,14 +62,14 @@ class Cancellation:
     """
 
     unfinished_cleanup: c.UnfinishedCleanup | None = None
+    cleanup_began_at = 0
+    _stored_step: str | None = None
+    _has_code_ended = False
 
     def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
         self._journal, self._claim = journal, journal.claim
         self._barrier, self._scheduler = barrier, barrier.scheduler
-        self.is_delivered = False
-        self.cleanup_began_at = 0
-        self._stored_step: str | None = None
-        self.stragglers: dict[Straggler, None] = {}
+        self.stragglers = _NO_STRAGGLERS
         self.draining: dict[str, Draining] = {}
         self.threads: dict[asyncio.Future[Any], StepRef] = {}
         if journal.claim.state.cancel != "none":
@@ -106,16 +82,34 @@ class Cancellation:
         return _PATIENCE_US if limit_us is None else limit_us
 
     @property
+    def is_cancel_held_back(self) -> bool:
+        """Whether the cancel waits for a cleanup. This stays true if the code ends in that cleanup."""
+        return self.state is State.CANCEL_HELD_BACK
+
+    @property
     def is_cleaning_up(self) -> bool:
         """Whether the run is cancelled, and whatever its code begins now is cleanup."""
-        return self.is_delivered or self._barrier.is_cancel_held_back
+        return self.is_cancelled or self.is_cancel_held_back
 
     # ------------------------------------------------------------- the run's cancel
 
     def update(self) -> None:
-        """Hold the attempt at the `StartBarrier` for as long as its code has yet to receive the run's cancel."""
-        is_due = self._claim.state.cancel == "cancelling" and not self.is_delivered
-        self._barrier.hold("cancel", is_due and not self._barrier.is_halted)
+        """Follow the run's stored state, which may have a new cancel."""
+        if self._claim.state.cancel == "cancelling":
+            self.move("cancel_due")
+            self._update_holds()
+
+    def halt(self, reason: Reason) -> None:
+        """Let only the undos of sagas start anything for the rest of the attempt."""
+        self.stop(Stop(reason))
+        self._update_holds()
+
+    def _update_holds(self) -> None:
+        self._barrier.hold("cancel", self.state in (State.CANCEL_DUE, State.CANCEL_HELD_BACK))
+        if self._barrier.shield is not None and not self.is_cancel_held_back:
+            self._barrier.stop_holding_back_cancel()
+        if self.is_stopped:
+            self._barrier.halt()
 
     def on_verdict_committed(self, operation: Operation) -> None:
         """Continue after the worker's write of whether the user's ``before_cancel`` accepts the cancel has finished."""
@@ -133,6 +127,7 @@ class Cancellation:
         shield = Shield(self._scheduler, self._journal.history, self.draining)
         if not shield.is_needed(is_holding=False):
             return False
+        self.move("hold_back")
         self._barrier.hold_back_cancel(shield)
         return True
 
@@ -164,11 +159,10 @@ class Cancellation:
         # If the cancel is about to interrupt a cleanup after all, keep the reason for the run's outcome.
         if self.unfinished_cleanup is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
             self.unfinished_cleanup = c.UnfinishedCleanup(problem)
-        if self._barrier.is_cancel_held_back:
-            self._barrier.stop_holding_back_cancel()
+        if self.is_cancel_held_back:
             self._store_wait(is_over=True)
-        self.is_delivered = True
-        self.update()
+        self.move("cancel")
+        self._update_holds()
         if live:
             # `record` raises `Unwind` if the attempt is over.
             with suppress(Unwind):
@@ -191,19 +185,19 @@ class Cancellation:
         """
         # With this marker, a replay executes the step again even though its group is stopped; see `groups.py`.
         is_awaited_in_replay = self._journal.history.markers.has(branch.position, FinishingStep())
-        is_held_back = self._barrier.is_cancel_held_back
+        is_held_back = self.is_cancel_held_back
         if branch.is_stopped and is_held_back and not is_awaited_in_replay:
             raise BranchStopped  # A replay would not begin the step again either.
         # The cancel or the timeout is normally imminent. Behind a cleanup or undos it may take long, and the attempt
         # must be able to become idle meanwhile.
-        may_take_long = is_held_back or self._barrier.is_halted
+        may_take_long = is_held_back or self.is_stopped
         # A busy wait keeps the run from being parked.
         await self._scheduler.wait_on(branch, StopWait(), is_busy=not may_take_long)
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:
         """Return whether a branch or task that ends after the run's cancel lets the others finish their cleanups."""
-        return self.is_delivered and cancel_spared_cleanups(self._journal.history)
+        return self.is_cancelled and cancel_spared_cleanups(self._journal.history)
 
     def note_error(self, error: BaseException) -> bool:
         """Note an error that has ended some code, and return whether it means that the run's cleanup has failed.
@@ -212,7 +206,7 @@ class Cancellation:
         """
         if self._claim.state.cancel != "cancelling" or not isinstance(error, Exception):
             return False
-        has_failed = self.is_delivered or was_raised_in_cleanup(error)
+        has_failed = self.is_cancelled or was_raised_in_cleanup(error)
         if has_failed and self.unfinished_cleanup is None:
             self.unfinished_cleanup = c.UnfinishedCleanup(f"it raised {summary_of(error)}", type(error).__name__)
         return has_failed
@@ -236,7 +230,7 @@ class Cancellation:
 
         A `Cleanup` marker in the journal tells a replay that the group's branches ran their cleanup.
         """
-        branch.note_cancel()
+        branch.note_cancel_at(branch.position)
         # One marker is enough for a group. Its other branches record theirs in `Attempt.enter`, if they call another
         # operation.
         if branch.hosted is not None or not self._journal.history.markers.has_cleanup_in(group_of(branch.position)):
@@ -274,11 +268,13 @@ class Cancellation:
         """
         straggler = Straggler(position, step_name, keeps_slot=self.has_concurrency_limit())
         if not straggler.keeps_slot and self._claim.state.cancel != "cancelling":
-            straggler.until = self._claim.owner.clock.now() + self.patience_us
+            clock, give_up = self._claim.owner.clock, partial(self._give_up, straggler)
+            on_clock = clock.call_at(clock.now() + self.patience_us, give_up)
             # Also set a timer in real time, because a test's virtual clock stands still while the attempt is busy.
-            timer = self._scheduler.loop.call_later(self.patience_us / US_PER_S, self._give_up, straggler)
-            ended.add_done_callback(lambda _: timer.cancel())
-        self.stragglers[straggler] = None
+            in_real_time = self._scheduler.loop.call_later(self.patience_us / US_PER_S, give_up)
+            ended.add_done_callback(lambda _: on_clock.cancel())
+            ended.add_done_callback(lambda _: in_real_time.cancel())
+        self._add(straggler)
         # Only this process can detect the end of the thread, so it counts as busy work, which keeps the run from being
         # parked. It produces no outcome. `track_work` returns the function that ends the count.
         straggler.on_end = self._scheduler.track_work(is_busy=True, for_outcome=False)
@@ -292,23 +288,34 @@ class Cancellation:
         # `answered` has the positions of the child runs whose end has been reported.
         if not unfinished_children or position in self._journal.history.answered:
             return
-        straggler = Straggler(position)
-        self.stragglers[straggler] = None
+        straggler = Straggler(position, is_child=True)
+        self._add(straggler)
         # The handler is also called when the child's cleanup needs attention, so it checks that the child has ended.
         answered = self._journal.history.answered
         self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
 
+    def remove_ended_children(self) -> None:
+        """Remove the child runs whose end no event reports, such as one that could not start, once none is left."""
+        if not (self._claim.state.children_moving or self._claim.state.children_waiting):
+            for child in [straggler for straggler in self.stragglers if straggler.is_child]:
+                self.remove(child)
+
     def add_hosted(self, position: str) -> Straggler:
         """Add and return a straggler for an operation that hosted code has withdrawn. The caller must `remove` it."""
         straggler = Straggler(position)
-        self.stragglers[straggler] = None
+        self._add(straggler)
         return straggler
+
+    def _add(self, straggler: Straggler) -> None:
+        if self.stragglers is _NO_STRAGGLERS:
+            self.stragglers = Stragglers()
+        self.stragglers.add(straggler)
 
     def remove(self, straggler: Straggler) -> None:
         """Remove a straggler, and let its successors begin. Removing it again does nothing."""
         if straggler not in self.stragglers or self._claim.is_over:
             return
-        del self.stragglers[straggler]
+        self.stragglers.remove(straggler)
         straggler.on_end()
         self._store_wait(is_over=bool(straggler.waits) and self.is_cleaning_up and not self.stragglers)
         for wait in straggler.waits:
@@ -319,7 +326,6 @@ class Cancellation:
     def _give_up(self, straggler: Straggler) -> None:
         """Stop waiting for a thread, unless the run has been cancelled meanwhile. Warn if a successor was waiting."""
         if self._claim.state.cancel == "cancelling":
-            straggler.until = None
             return
         if straggler in self.stragglers and straggler.waits and not self._claim.is_over:
             text = f"step {straggler.step} was stopped, but its thread has not ended within the cleanup time"
@@ -328,57 +334,39 @@ class Cancellation:
         self.remove(straggler)
 
     def predecessor_of(self, branch: Branch) -> Straggler | None:
-        """Return a straggler that a branch's current operation has to wait for; None if there is none.
+        """Return a straggler that a branch's current operation has to wait for; None if there is none."""
+        # A rollback has its own wait for the work of its block, which may be on other workers.
+        return None if branch.rolls_back else self.stragglers.predecessor_of(branch.position)
 
-        An operation does not wait for stragglers in parallel branches. Nor does it wait for itself, except for a thread
-        that is left over from an earlier try. A straggler at ``2.1.1`` delays ``2.1.2`` and ``3``, but not ``2.2.1``.
-        """
-        if branch.rolls_back:
-            return None  # A rollback has its own wait for the work of its block, and never gives up by itself.
-        position, stragglers = branch.position, self.stragglers
-        # An operation inside a straggler is part of that straggler's cleanup. It waits only for work that is inside the
-        # same straggler, because otherwise two stragglers could wait for each other.
-        is_nested = "." in position
-        stopped_positions = {straggler.position for straggler in stragglers} if is_nested else ()
-        scope_prefix = next((f"{group}." for group in groups_around(position) if group in stopped_positions), "")
-        for straggler in stragglers:
-            if not straggler.position.startswith(scope_prefix) or are_concurrent(position, straggler.position):
-                continue
-            if straggler.step is not None or straggler.position != position:
-                return straggler
-        return None
+    def _awaited_before_end(self) -> Straggler | None:
+        """Return a straggler whose successor is in another run: the next under a concurrency limit, or the parent."""
+        state = self._claim.state
+        has_cleaning_successor = self.is_cleaning_up and not is_cancelled_by_timeout(state)
+        if has_cleaning_successor and (state.parent is not None or self.has_concurrency_limit()):
+            return next(iter(self.stragglers), None)
+        return next((thread for thread in self.stragglers.threads if thread.keeps_slot), None)
 
-    async def wait_for(self, branch: Branch, straggler: Straggler, outcome_queue: OutcomeQueue) -> None:
-        """Suspend a branch until a straggler has ended or its time is up. The caller then has to check again."""
-        wait, until = Wait(), straggler.until
-        straggler.waits.append(wait)
-        if until is not None:
-            next_event = self._claim.last_seen_event + 1  # Only breaks ties with outcomes at the same instant.
-            # The timer resolves the wait at `until`, unless `remove` does so earlier. Later pauses of the run postpone
-            # it.
-            outcome_queue.add_timer(until, self._claim.state.paused_us, next_event, branch, wait)
+    async def join_before_end(self, root: Branch) -> None:
+        """Wait for the stragglers that must not outlast the run, after the workflow's function has ended."""
+        self._has_code_ended = True
+        await self.join(self._scheduler, root)
+
+    def next_wait(self, branch: Branch) -> Wait | None:
+        """Return a wait for the next straggler before the branch's operation, or before the end of the run."""
+        if self._has_code_ended:
+            straggler = self._awaited_before_end()
+        else:  # A blocked branch returns to the barrier, which comes first.
+            straggler = None if self._barrier.is_blocked(branch) else self.predecessor_of(branch)
+        if straggler is None:
+            return None
+        straggler.waits.append(wait := Wait())
         self._store_wait()
-        await self._scheduler.wait_on(branch, wait)
-        self._give_up(straggler)
+        return wait
 
-    async def wait_before_end(self, root: Branch, outcome_queue: OutcomeQueue) -> None:
-        """Before the run ends, wait for the stragglers whose successors are in another run.
-
-        That is the next run in the queue of a concurrency limit, or the parent with its own cleanup.
-        """
-        has_successors = self.is_cleaning_up and (self._claim.state.parent is not None or self.has_concurrency_limit())
-        while self.stragglers:
-            awaits_all = has_successors and not is_cancelled_by_timeout(self._claim.state)
-            awaited = (candidate for candidate in self.stragglers if candidate.keeps_slot or awaits_all)
-            straggler = next(awaited, None)
-            if straggler is None:
-                return
-            try:
-                await self.wait_for(root, straggler, outcome_queue)
-            # The run's cancel may arrive during this wait, and must not cut it short.
-            except asyncio.CancelledError:
-                if self._claim.is_over or not self.is_delivered:
-                    raise
+    def pass_on(self, signal: BaseException, wait: Wait) -> None:
+        """Interrupt the successor, which has not begun. Only the wait before the end outlasts the run's cancel."""
+        if not (self._has_code_ended and self.is_cancelled) or self._claim.is_over:
+            raise signal
 
     async def wait_for_threads_after_timeout(self) -> None:
         """Record the timeout of a run under a concurrency limit, and wait for the run's threads to end.
@@ -400,7 +388,7 @@ class Cancellation:
         """Store the thread that the run waits for without a deadline. With `is_over`, a time limit starts over."""
         has_limit = cleanup_limit_us(self._claim.state) is not None
         is_unlimited = self.is_cleaning_up and not has_limit
-        awaited = (one for one in self.stragglers if one.step and (one.keeps_slot or (is_unlimited and one.waits)))
+        awaited = (one for one in self.stragglers.threads if one.keeps_slot or (is_unlimited and one.waits))
         step = next((straggler.step for straggler in awaited), None)
         if step != self._stored_step or (is_over and has_limit):
             self._stored_step, self.cleanup_began_at = step, self._claim.owner.clock.now()
