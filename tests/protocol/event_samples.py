@@ -132,8 +132,8 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),
         "run.woken": Sample(
-            "A timer of the run was due, new code may wait for an unread message, or a rollback may continue.",
-            {"by": "`sleep`, `retry`, `timeout`, `start`, `code` or `rollback`"},
+            "A timer of the run was due, new code may wait for an unread message, a rollback may continue, or a parent has timed out or ended.",
+            {"by": "`sleep`, `retry`, `timeout`, `start`, `code`, `rollback` or `parent`"},
             {"data": {"by": "sleep"}},
         ),
         "run.recovered": Sample(
@@ -171,7 +171,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         ),
         "run.cancelling": Sample(
             "The run is being cancelled.",
-            _BY | {"deadline": "end of the time for cleanup; null until a worker begins it"},
+            _BY | {"deadline": "end of the time for cleanup; null without a limit or a worker"},
             {"data": {"by": "ann", "reason": "not needed", "deadline": UNTIL}},
         ),
         "cancel.delivered": Sample("The workflow got `asyncio.CancelledError`. What follows is its cleanup.", {}, {}),

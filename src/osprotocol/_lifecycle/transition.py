@@ -188,7 +188,7 @@ class Transition:
         if state.children_moving or state.children_waiting:
             reason = f"the parent run ended {status.value}"
             # With `following`, a child ignores the command if it does not apply, and does not reject it.
-            self.add_followup("children", Cancel(f"run:{state.id}", reason, following=True))
+            self.add_followup("children", Cancel(f"run:{state.id}", reason, following=True, has_parent_ended=True))
         # The attempt may still be executing, so its epoch ends with the run.
         if state.executing and status is RunStatus.CANCELLED:
             state.epoch += 1

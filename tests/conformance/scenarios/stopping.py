@@ -238,6 +238,29 @@ async def compensation_waits_for_a_thread_however_long(h):
         assert (await h.status(execution), h.ledger) == ("cancelled", ["begin"])
 
 
+@scenario(5)
+async def a_cancelled_child_run_waits_for_its_thread_only_for_its_parent(h):
+    """If no run above it has a cleanup, they all end beside the thread, and can be retried."""
+    with slow_thread(h) as reserve:
+        task = h.task(reserve)
+
+        @h.workflow
+        async def child(ctx):
+            await ctx.run(task)
+
+        @h.workflow
+        async def parent(ctx):
+            await ctx.run(child)
+
+        execution = await h.start(parent)
+        await h.until(lambda: h.ledger)
+        await execution.cancel()
+        while children := (await h.client.runs(parent=execution.id)).items:
+            execution = await h.client.get(children[0].id)
+            await h.error(execution, RunCancelledError)
+        assert h.ledger == ["begin"]
+
+
 async def _two_under_a_limit(h, function, **options):
     """Start two runs that share one slot, and let the first one's thread execute for a minute."""
 

@@ -287,6 +287,25 @@ async def test_an_error_that_passes_through_it_still_reaches_the_handler_of_the_
 
 
 @connected
+async def test_that_handler_also_finishes_if_the_run_is_parked_in_it(client):
+    async def code(ctx):
+        try:
+            try:
+                await ctx.step(broken)
+            finally:
+                await ctx.step(held, "unlock")
+        except Exception, asyncio.CancelledError:
+            await ctx.step(later, "refund", 600)
+            raise
+
+    run = await cancel(client, await start(client, code))
+    gate("unlock").set()
+    await client.clock.settle()
+    await client.clock.advance(600)
+    assert (await problem_of(run), done) == (None, ["unlock", "refund"])
+
+
+@connected
 async def test_an_error_in_it_is_reported(client):
     run = await cancel(client, await paused_after_work(client, finishing_with(lambda ctx: ctx.step(broken))))
     assert "the bank is down" in await problem_of(run)

@@ -77,7 +77,11 @@ class RunScope(Scope):
 
     @property
     def patience_us(self) -> int:
-        """How long to wait for stopped work, other than in a cleanup, before continuing or asking a person."""
+        """How long to wait for stopped work, other than in a cleanup.
+
+        After that, hosted code continues beside a thread that it has withdrawn, a race continues beside a losing child
+        run that needs attention, and a rollback asks a person.
+        """
         limit_us = cleanup_limit_us(self._claim.state)
         return _PATIENCE_US if limit_us is None else limit_us
 
@@ -340,11 +344,22 @@ class RunScope(Scope):
 
     def _awaited_before_end(self) -> Straggler | None:
         """Return a straggler whose successor is in another run: the next under a concurrency limit, or the parent."""
-        state = self._claim.state
-        has_cleaning_successor = self.is_cleaning_up and not is_cancelled_by_timeout(state)
-        if has_cleaning_successor and (state.parent is not None or self.has_concurrency_limit()):
+        is_awaited = self.is_cleaning_up and not is_cancelled_by_timeout(self._claim.state)
+        if is_awaited and self.stragglers and (self._has_unfinished_parent() or self.has_concurrency_limit()):
             return next(iter(self.stragglers), None)
         return next((thread for thread in self.stragglers.threads if thread.keeps_slot), None)
+
+    def _has_unfinished_parent(self) -> bool:
+        key = self._claim.state.parent
+        parent = None if key is None else self._journal.read(self._claim.owner.store.loop_reader.load, key)
+        return parent is not None and not parent.is_final
+
+    def on_parent_ended(self) -> None:
+        """Let `join_before_end` check again what it has to wait for."""
+        root = self._scheduler.root
+        if self._has_code_ended and root is not None and root.wait is not None:
+            self._journal.eviction.activate()
+            self._scheduler.resolve(root.wait)
 
     async def join_before_end(self, root: Branch) -> None:
         """Wait for the stragglers that must not outlast the run, after the workflow's function has ended."""
@@ -374,7 +389,8 @@ class RunScope(Scope):
         The recorded timeout keeps the code from starting anything more. The run must not fail before its threads have
         ended, because that would free its slot while they are still executing.
         """
-        self._journal.write_buffer.send(c.RecordTimeout(self._claim.epoch))
+        if not self._claim.state.timed_out:
+            self._journal.write_buffer.send(c.RecordTimeout(self._claim.epoch))
         straggler_positions = {straggler.position for straggler in self.stragglers}
         # Make a straggler of each executing thread that is not one yet.
         for ended, (name, position) in self.threads.items():

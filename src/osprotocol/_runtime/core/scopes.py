@@ -1,46 +1,47 @@
 """What a stop does. Start here to learn how work ends early.
 
-The run, each group, each saga block and each `ctx.host` is a *scope*. Scopes nest as the code does, and a scope's
-position is a prefix of the positions of its work. A scope has one `State`, which only `after` changes, and two things
-can happen to it, in either order:
+The run, each group, each saga block and each `ctx.host` is a *scope*. Each operation of hosted code is a group of one
+branch. Scopes nest as the code does, and a scope's position is a prefix of the positions of its work. A scope has one
+`State`, which only `after` changes, and two things can happen to it, in either order:
 
 - It is *stopped*, for a `Reason`. Its code then starts nothing new.
 - It is *cancelled*: `asyncio.CancelledError` is raised in its code. Whatever that code starts afterward is its cleanup.
 
-Work ends early in these ways:
+Work ends early in eight ways:
 
-    way        scope       what happens                                                     who begins it
-    cancel     run, then   `cancel_due`: nothing starts, and recorded outcomes are          `RunScope.update`,
-               all inner   delivered. `cancel`: running steps are interrupted, and the      `RunScope.deliver`
-               scopes      code gets the cancel wherever it waits.
-    held-back  run         `hold_back`: as above, but code that is in a `finally` block     `RunScope.hold_back_for_
-    cancel                 finishes that first (`shield.py`).                               cleanup`
-    group's    gather or   `FAILURE`: waits end and running steps finish. Each branch gets  `FanOut._on_error`, with
-    stop       map         one cancel of its own, at the moment that its `StopEffect` says. `stop_group`
-    lost race  race        `LOST_RACE`: likewise, and child runs are cancelled.             `FanOut._run_branch`
-    withdrawal a hosted    `WITHDRAWAL`: like a lost race, because its task has stopped     `Hosted._withdraw`
-               operation   waiting. A running step is interrupted instead.
-    timeout    run         If it ends a run that may have a cleanup, it is a cancel.        `Timeouts.apply`
-                           Otherwise it is a halt, if a saga is open, and then unwinding.
-    halt       run, then   `TIMEOUT`, `CUT_OFF` or `ABANDONED`: steps are interrupted, the  `SagaSupervisor.halt`, with
-               its blocks  code never continues, and only the undos of its sagas run.       `RunScope.halt`
-    unwinding  none        The code leaves memory without a cleanup, and the next pass      `Eviction`
-                           continues it. No work has ended, so this is a phase of the
-                           claim (`phases.py`), and not a state of a scope.
+1. A *cancel*. The store cancels the child runs and closes the requests (`_lifecycle/completion.py`). `RunScope.update`
+   makes the cancel due, so nothing starts. Once the recorded outcomes are delivered, `RunScope.deliver` interrupts the
+   steps and waits, in all groups and hosted code. A forced cancel ends the run in the store, which unwinds the code.
+2. A *held-back cancel*. `RunScope.hold_back_for_cleanup` lets code that is already in a `finally` block finish that
+   first (`shield.py`). Other steps are interrupted at once.
+3. A *group's stop*, for `FAILURE`. `FanOut._on_error` calls `stop_group`. Waits end, and steps and child runs finish.
+   Each branch gets one cancel of its own, at the moment that its `StopEffect` says.
+4. A *lost race*, for `LOST_RACE`. `FanOut` does the same after the first result or error. Child runs are also
+   cancelled, and steps in processes stopped.
+5. A *withdrawal*. `Hosted._withdraw` stops the group of an operation that no task waits for, like a lost race. If the
+   operation is a running step, it interrupts that step instead (`Member.is_withdrawn`).
+6. A *timeout* of the run has no state of its own. `Timeouts.apply` turns it into a cancel, if the options say so or it
+   ends a run that may have a cleanup. Otherwise it is a halt if a saga is open, and then unwinding.
+7. A *halt* is a stop of the run, for a reason that `halts`. `SagaSupervisor.halt` interrupts the steps, and stops each
+   open block. The code starts nothing more, not even a cleanup, and the attempt ends after the undos.
+8. *Unwinding*. `Eviction` drops the code from memory, without a cleanup. Steps are interrupted, and child runs
+   continue. The next pass resumes the code, so this is a phase of the claim (`phases.py`), and no state of a scope.
 
-A saga block is also stopped when an exception leaves it, and then rolls back. A `ctx.host` takes over the stop or the
-cancel of the branch that waits for it.
+A saga block is also stopped when any exception leaves it, even a cancel, and then rolls back. A `ctx.host` takes over
+the stop or the cancel of the branch that waits for it.
 
 Two rules hold for all of them:
 
-1. Stopped work ends before its successor begins. Each scope says in `next_wait` what is unfinished, and `Scope.join`
-   waits for it. A thread or a child run can outlast the scope that started it. It then belongs to the run's scope, as
-   a *straggler*, and the operations after it join that scope (`stragglers.py`).
-2. A guess from the code's frames decides only live, and the journal has its result. For the run, that is the place of
-   ``cancel.delivered`` among the outcomes. For a branch, it is its `StopEffect` (`groups.py`).
+- Stopped work ends before its successor begins. Each scope says in `next_wait` what is unfinished, and `Scope.join`
+  waits for it. A thread or a child run can outlast the scope that started it. It then belongs to the run's scope, as a
+  *straggler*, and the operations after it join that scope (`stragglers.py`). The exceptions are the threads that
+  unwinding or a step's own timeout leaves, and the two waits that give up after `RunScope.patience_us`.
+- A guess from the code's frames decides only live, and the journal has its result. For the run, that is the place of
+  ``cancel.delivered`` among the outcomes. For a branch, it is its `StopEffect` (`groups.py`).
 
-To add a way, add a `Reason`, and call `stop` on the smallest scope that it ends: through `stop_group` for a group,
-and `SagaSupervisor.halt` for the run. A replay has to reach the same call, so its cause must be in the journal.
+To add a way, add a `Reason`, say whether it `withdraws` or `halts`, and stop the smallest scope that it ends: a group
+with `stop_group`, or the run with `SagaSupervisor.halt`, which also needs a stored `Cause`. A replay has to make the
+same call at the same point. So a cause from outside the code needs a record in `History.order`, as the cancel has.
 """
 
 import asyncio
@@ -98,7 +99,7 @@ class Reason(Enum):
 
     @property
     def halts(self) -> bool:
-        """Whether the code never continues, not even with a cleanup."""
+        """Whether the code starts nothing more, not even a cleanup."""
         return self in (Reason.TIMEOUT, Reason.CUT_OFF, Reason.ABANDONED)
 
 
@@ -124,7 +125,8 @@ class Scope:
 
     Attributes:
         stopped_by: the first stop. It stays after the scope has ended.
-        is_stopped, is_cancelled: what `state` says, as attributes, because every step reads them.
+        is_stopped, is_cancelled: what `state` says, as attributes, because every step reads them. Both are false once
+            the scope has ended.
     """
 
     state = State.OPEN

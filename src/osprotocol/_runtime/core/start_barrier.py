@@ -36,7 +36,7 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.waits import Wait
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
-Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt", "halt"]
+HoldReason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt", "halt"]
 """A reason to hold an attempt.
 
 `Hold` (`_lifecycle/holds.py`) has the reasons of the run itself. `update` derives the first three from the run's state:
@@ -64,7 +64,7 @@ _PAUSING_HOLDS = frozenset((*get_args(Hold), "shutdown"))
 """The holds that may last long. They also keep new outcomes from being delivered, and let the run be parked."""
 _HOLDS_THAT_LET_FINISH = frozenset(("queue", "shutdown"))
 """The holds under which a run may still end, if it needs no further step: a paused queue and a stopping worker."""
-_NO_HOLDS: frozenset[Reason] = frozenset()
+_NO_HOLDS: frozenset[HoldReason] = frozenset()
 SETTLE_ITERATIONS = 25
 """How many loop iterations the tasks of a `ctx.host` get to pass an outcome or a cancel on to each other.
 
@@ -114,7 +114,7 @@ class StartBarrier:
         if self._claim.state.due_at is not None:
             self.update()
 
-    def hold(self, reason: Reason, applies: bool = True) -> None:
+    def hold(self, reason: HoldReason, applies: bool = True) -> None:
         """Add a reason to the `holds`, or remove it if `applies` is false.
 
         This resumes no branch. After removing a reason, make sure that `Scheduler.pump` is called.
