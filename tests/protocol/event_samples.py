@@ -132,7 +132,8 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),
         "run.woken": Sample(
-            "A timer of the run was due, new code may wait for an unread message, a rollback may continue, or a parent has timed out or ended.",
+            "A timer of the run was due, new code may wait for an unread message, a rollback may continue, or a parent "
+            "has timed out or ended.",
             {"by": "`sleep`, `retry`, `timeout`, `start`, `code`, `rollback` or `parent`"},
             {"data": {"by": "sleep"}},
         ),
