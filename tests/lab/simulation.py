@@ -148,6 +148,8 @@ _CROSSED = (
     *("attention: interrupted", "attention: mismatch", "attention: restored", "a run waited behind a held one"),
     *("a step returned when told to stop", "a step raised when told to stop"),
     *("a retry met a cut-off at-most-once step", "a cleanup did not finish"),
+    *("a cleanup was parked", "a cleanup lost its worker", "a cleanup took over ten seconds"),
+    "a run failed for its timeout after its cleanup",
 )
 
 HARNESS = Harness(
