@@ -164,7 +164,7 @@ def _is_given(child: Run, labels: set[str]) -> bool:
 
 
 def _stopped_effects(ledger: Ledger, run: Run) -> Iterator[Effect]:
-    """Yield the effects that a run's cancel has stopped, and that are at work on a live worker within its grace period."""
+    """Yield the effects that a run's cancel has stopped, and that are at work on a worker that still counts."""
     patience_us = _limit_us(ledger, run) or _TEN_SECONDS_US
     for effect in ledger.effects_by_run[run]:
         if min(effect.until_us, effect.node.grace_ends_us) <= ledger.world.now_us or not effect.node.is_member:
