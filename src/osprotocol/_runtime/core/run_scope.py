@@ -289,14 +289,13 @@ class RunScope(Scope):
         """Add a child run that was cancelled with this run as a straggler, unless it has already ended."""
         state = self._claim.state
         unfinished_children = state.children_moving + state.children_waiting
-        # `answered` has the positions of the child runs whose end has been reported.
-        if not unfinished_children or position in self._journal.history.answered:
+        has_ended = self._journal.history.has_child_ended
+        if not unfinished_children or has_ended(position):
             return
         straggler = Straggler(position, is_child=True)
         self._add(straggler)
         # The handler is also called when the child's cleanup needs attention, so it checks that the child has ended.
-        answered = self._journal.history.answered
-        self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
+        self._scheduler.listen(position, lambda _: self.remove(straggler) if has_ended(position) else None)
 
     def remove_ended_children(self) -> None:
         """Remove the child runs whose end no event reports, such as one that could not start, once none is left."""

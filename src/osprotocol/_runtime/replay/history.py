@@ -206,6 +206,11 @@ class History:
             self._reached = last_operation_by_branch(self.recorded)
         return is_past(self._reached, position)
 
+    def has_child_ended(self, position: str) -> bool:
+        """Return whether the end of the child run at a position is reported. A request may have had that position."""
+        event = self.answered.get(position)
+        return event is not None and event.type == "child.ended"
+
     def closing_outcome_of(self, request: Recorded) -> str | None:
         """Return how a request was closed, such as ``rejected``, when the code has not received its outcome yet.
 
