@@ -208,6 +208,7 @@ def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
     - The worker died (``run.recovered``) after the call had ended, or after the code had received a cancel.
     - A cancel ended the run after the call had ended, and gave the code no time to clean up.
     - The run ended as cancelled, and that event reports an error or an interrupted cleanup.
+    - The run failed for its timeout, and that event reports an unfinished cleanup.
     """
     has_outcome = False  # The call has ended in this attempt.
     has_cancel = False  # The code has received a cancel.
@@ -220,6 +221,8 @@ def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
         is_graceful = is_graceful or has_cancel or event.type == "run.cancelling"
         if event.type == "run.recovered" and (has_outcome or has_cancel):
             return True
+        if event.type == "run.failed" and is_graceful:
+            return "cleanup" in decode(event.value).get("details", {})
         if event.type == "run.cancelled":
             end = decode(event.value)
             is_by_denial = end.get("by", "") is None  # The code has then run to its end.

@@ -30,10 +30,11 @@ DELETE FROM checkpoints;
 -- So are the steps of a fan-out (?3) outside one of its branches (?4), as they may be many.
 -- name: work_since
 SELECT number, at, type, NULL, position, name, NULL, started_at,
-  CASE WHEN type IN ('steps.running', 'child.started', 'attempt.late-result', 'run.cancelled') THEN value END, NULL
+  CASE WHEN type IN ('steps.running', 'child.started', 'attempt.late-result', 'run.cancelled', 'run.failed')
+    THEN value END, NULL
 FROM journal WHERE run = ?1 AND number > ?2 AND type IN (
   'step.started', 'step.retrying', 'step.completed', 'step.failed', 'steps.running', 'child.started', 'child.completed',
   'attempt.late-result', 'saga.rolling-back', 'cancel.delivered', 'run.claimed', 'run.recovered', 'run.retrying',
-  'run.offered', 'run.cancelling', 'run.cancelled'
+  'run.offered', 'run.cancelling', 'run.cancelled', 'run.failed'
 )
 AND (position IS NULL OR position NOT LIKE ?3 OR position LIKE ?4 OR type = 'saga.rolling-back') ORDER BY number;
