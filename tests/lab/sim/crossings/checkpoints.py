@@ -317,6 +317,8 @@ class Warehouse:
         """Return whether an event may have cut off a cleanup step that has no record yet. A task has none."""
         if event.type == "run.cancelled":
             return run.workflow not in rules.TASKS and ("error" in data or rules.may_be_forced(self._ledger, run))
+        if event.type == "run.failed":
+            return "cleanup" in data.get("details", {})
         return event.type == "run.recovered" and "cancel.delivered" in run.seen
 
     def _kept_row(self, current: Import) -> str | None:
