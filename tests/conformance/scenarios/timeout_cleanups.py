@@ -3,7 +3,7 @@
 import contextlib
 
 from osprotocol import Cancel, Retry, RunOptions, Timeout
-from osprotocol.errors import InvalidTransitionError, RunCancelledError, RunTimedOutError
+from osprotocol.errors import InvalidTransitionError, RunCancelledError, RunFailedError, RunTimedOutError
 from tests.conformance.scenarios.harness import CALLBACKS, CLOCK, CRASH, Latch, refused
 from tests.conformance.scenarios.scenario import scenario
 from tests.conformance.scenarios.stopping import slow_thread
@@ -16,7 +16,7 @@ def _hang(ctx):
     return ctx.step(Latch().step)
 
 
-async def _renting(h, work=_hang, pause_s=0, **options):
+def _rental(h, work=_hang, pause_s=0, **options):
     async def flow(ctx):
         await ctx.step(h.note, "rent")
         try:
@@ -25,7 +25,11 @@ async def _renting(h, work=_hang, pause_s=0, **options):
             await ctx.sleep(pause_s)
             await ctx.step(h.note, "give back")
 
-    return await h.start(h.define(flow, options=RunOptions(timeout=_MINUTE, **options)))
+    return h.define(flow, options=RunOptions(timeout=_MINUTE, **options))
+
+
+async def _renting(h, work=_hang, **options):
+    return await h.start(_rental(h, work, **options))
 
 
 async def _assert_given_back(h, execution):
@@ -130,6 +134,23 @@ async def a_run_that_cleaned_up_after_its_timeout_cannot_be_retried(h):
     with refused(InvalidTransitionError) as caught:
         await execution.retry()
     assert "cleanup steps" in str(caught.error)
+
+
+@scenario(6, CLOCK)
+async def no_retry_of_a_parent_continues_a_child_that_cleaned_up_after_its_timeout(h):
+    """An automatic retry says so in its log, and one by hand is refused."""
+    child = _rental(h)
+
+    async def parent(ctx):
+        await ctx.run(child)
+
+    execution = await h.start(h.define(parent, options=RunOptions(retry=_ONCE_MORE)))
+    await h.advance(60)
+    await h.error(execution, RunFailedError)
+    assert any("cannot be retried" in line for line in await h.log(execution))
+    with refused(InvalidTransitionError) as caught:
+        await execution.retry()
+    assert ("cleanup steps of its child run" in str(caught.error), h.ledger) == (True, ["rent", "give back"])
 
 
 @scenario(6, CLOCK)

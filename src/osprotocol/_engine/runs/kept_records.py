@@ -257,7 +257,8 @@ def check_children(transaction: Transaction, state: RunState, kept: History) -> 
         if not child.is_final:
             advice = f"its child run {child.id} is {child.status.value}; try again when it has ended"
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
-        if child.status is RunStatus.CANCELLED and _Cleanup(child, transaction.journal(child.key)).has_run:
+        may_have_cleaned_up = child.status is RunStatus.CANCELLED or child.timed_out
+        if may_have_cleaned_up and _Cleanup(child, transaction.journal(child.key)).has_run:
             advice = f"cleanup steps of its child run {child.id} have run; {_USE_FORK}"
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
 

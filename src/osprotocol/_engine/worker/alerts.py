@@ -30,6 +30,7 @@ from osprotocol._store.transaction import Change
 from osprotocol._text.alerts import Alerts, FailureCause
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode
+from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import known_workflows
 
 _CHECK_EVERY_US = 5 * US_PER_S
@@ -125,7 +126,7 @@ class AlertReporter:
         if not any(event.type in ("run.failed", "run.cancelled") for event in events):
             return
         # A cancelled run has an error only if its cleanup did not finish.
-        if (problem := cleanup_problem(state)) is not None:
+        if state.status is RunStatus.CANCELLED and (problem := cleanup_problem(state)) is not None:
             self._alerts.unfinished_cleanup(state.id, state.workflow, problem)
             return
         error = decode(state.error)

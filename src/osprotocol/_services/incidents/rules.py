@@ -622,7 +622,7 @@ def _tally_path(tally: Tally, *, is_stored: bool) -> str:
     if is_stored:
         return f"runs?status={'failed' if tally.kind == 'failed' else 'cancelled'}&{workflow}"
     if tally.kind == "cleanup":
-        return f"runs?status=cancelled&children=too&{workflow}"
+        return f"runs?status=cancelled&status=failed&children=too&{workflow}"
     return f"runs?{workflow}" if tally.kind == "callback" else ""
 
 
