@@ -221,8 +221,8 @@ def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
         is_graceful = is_graceful or has_cancel or event.type == "run.cancelling"
         if event.type == "run.recovered" and (has_outcome or has_cancel):
             return True
-        if event.type == "run.failed" and is_graceful:
-            return "cleanup" in decode(event.value).get("details", {})
+        if event.type == "run.failed":
+            return "cleanup" in (decode(event.value).get("details") or {})
         if event.type == "run.cancelled":
             end = decode(event.value)
             is_by_denial = end.get("by", "") is None  # The code has then run to its end.
