@@ -132,6 +132,7 @@ class Warehouse:
         self._ledger, self._world = ledger, ledger.world
         self._tables: dict[str, Table] = {}
         self._unrecorded: dict[tuple[str, str | None], Import] = {}
+        self._failed: dict[str, list[Import]] = {}
 
     # ------------------------------------------------------------------ what an import does
 
@@ -306,12 +307,23 @@ class Warehouse:
             self._excuse(run, event.position, None)
         elif event.type == "saga.rolling-back" or self._may_hide_cleanup(run, event, data):
             self._excuse(run, None, event.type)
+        self._follow_failed_imports(run, event)
         if event.type in ("step.completed", "step.failed", "step.retrying"):
             current = self._unrecorded.pop((run.id, event.position), None)
+            if current is not None and event.type == "step.failed":
+                self._failed.setdefault(run.id, []).append(current)
             if current is not None and event.type == "step.completed":
                 self._ledger.report(self._kept_row(current))
             elif current is not None:
                 self._ledger.report(self._false_idle_timeout(current, data.get("error", data)))
+
+    def _follow_failed_imports(self, run: Run, event: Event) -> None:
+        """A worker that dies after an import has failed for good may have begun its cleanup, and left no record."""
+        if event.type in ("run.retrying", "run.offered", "run.continued"):
+            self._failed.pop(run.id, None)
+        for failed in self._failed.get(run.id, ()) if event.type == "run.recovered" else ():
+            if failed.table.newest is failed:
+                failed.table.excuse = failed.table.excuse or "other work"
 
     def _may_hide_cleanup(self, run: Run, event: Event, data: Any) -> bool:
         """Return whether an event may have cut off a cleanup step that has no record yet. A task has none."""
