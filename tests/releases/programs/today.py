@@ -3,7 +3,6 @@
 import osprotocol
 
 FAULTS = {
-    "a timeout skips finally",
     "a changed client repeats a call",
     "a template string is opaque",
     "a retry continues behind a cleanup unasked",
@@ -15,7 +14,7 @@ FAULTS = {
 }
 """Wrong outcomes that scenarios still accept. Move an entry down when you mend its fault."""
 if osprotocol.__version__.startswith("0.6."):  # which finishes its own runs in a test
-    FAULTS |= {"a denial pays"}
+    FAULTS |= {"a denial pays", "a timeout skips finally"}
 
 
 def answer_to(request, is_same_call):
