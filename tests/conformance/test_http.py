@@ -9,6 +9,8 @@ from tests.conformance.subsets import POSSIBLE
 
 # Functions do not travel: who starts a run over HTTP cannot give it any (contract, section 9).
 NOT_OVER_HTTP = {
+    "a_timeout_calls_no_callback_of_a_cancel",
+    "a_timeout_that_should_retry_refuses_is_the_last",
     "a_client_leaves_callbacks_to_a_worker",
     "one_of_several_workers_calls_a_callback",
     "a_client_calls_the_callbacks_that_a_dead_worker_left",
