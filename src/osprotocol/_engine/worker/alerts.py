@@ -20,7 +20,7 @@ from osprotocol._foundation.clock import US_PER_S, to_iso
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
-from osprotocol._runtime.peers import Peer, codes_in
+from osprotocol._runtime.peers import Peer, codes_in, oldest_key
 from osprotocol._runtime.redacted_errors import cause_of
 from osprotocol._runtime.stored.events import NEAR_LIMIT
 from osprotocol._store.interface import Reader
@@ -233,7 +233,7 @@ def _find_unserved_lanes(reader: Reader, worker_key: int | None, now: int) -> di
     `_UNCLAIMED_GRACE_US`, and only if `worker_key` is the oldest live worker.
     """
     live_peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
-    is_oldest = bool(live_peers) and live_peers[0].key == worker_key
+    is_oldest = worker_key is not None and oldest_key(live_peers) == worker_key
     served_workflows = {name for peer in live_peers for name in codes_in(peer.workflows)}
     unserved_by_lane: dict[str, _UnservedLane] = {}
     lane = ""  # This sorts before the name of every lane.

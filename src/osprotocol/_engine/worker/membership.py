@@ -39,7 +39,7 @@ from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.peers import Definition, Peer, imported_definitions_in
+from osprotocol._runtime.peers import Definition, Peer, imported_definitions_in, oldest_key
 from osprotocol._store import expired_parts, restore
 from osprotocol._store.interface import Store
 from osprotocol._store.operations import FunctionOperation
@@ -230,7 +230,7 @@ class Membership:
             self._publish_workflows()
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
                 await self._refresh_workers()
-            is_oldest = bool(self._live_workers) and self._live_workers[0].key == self._worker.key
+            is_oldest = oldest_key(self._live_workers) == self._worker.key
             await self._on_check(is_oldest)
             if is_oldest and not self._stopped:
                 await self._leftover_parts.check()
@@ -339,8 +339,7 @@ class Membership:
     def _update_peers(self, live_workers: list[Peer]) -> None:
         """Remember the live workers, and notify `Claimer` if the other workers or their code have changed."""
         lost_keys = {peer.key for peer in self._live_workers} - {peer.key for peer in live_workers}
-        is_oldest = bool(live_workers) and live_workers[0].key == self._worker.key
-        if lost_keys and is_oldest:
+        if lost_keys and oldest_key(live_workers) == self._worker.key:
             # The limits of some steps may have come from the code of the worker that has left.
             self._worker.step_limits.recheck_queues()
         self._live_workers, now = live_workers, self._clock.now()
