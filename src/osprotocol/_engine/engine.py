@@ -729,7 +729,7 @@ class EmbeddedEngine:
         await self.callbacks.close(self.shutdown.remaining_s)
         self.notices.close()
         self.run_logs.flush()
-        if self._membership is not None and not self.shutdown.keeps_runs:
+        if self._membership is not None and not self.shutdown.stays_alive:
             await self._membership.leave()
         self._stop_monitoring()
         try:

@@ -5,21 +5,28 @@
    execute again elsewhere. The remaining work gets a last moment, and the pools are closed.
 3. `close_store` comes last, after the engine has closed its other parts.
 
-Python cannot stop a thread, so a step that was given up could overlap with its retry. If osprotocol ends the process
-itself (`process_exit.is_ours`), as in `osp`, the worker prevents that by *keeping* such runs until the process exits.
-Otherwise it releases them at once. `process_exit` (`_foundation/exit.py`) calls its `subprocess_killers` and `releases`
-at that exit.
+Python cannot stop a thread, and the end of a worker frees all that it holds. So while a thread *blocks* other work, by
+holding a limit's slot or delaying a cleanup, the worker *stays alive* for its peers until that thread has ended, or the
+process has. It also *keeps* the runs that have to wait for such a thread, and releases the others.
+
+If osprotocol ends the process itself (`process_exit.is_ours`), as in `osp`, that wait is short. The worker then keeps
+every run that has an executing step, so that no step overlaps with its retry. `process_exit` (`_foundation/exit.py`)
+calls its `subprocess_killers` and `releases` at that exit.
 """
 
 import asyncio
 import contextlib
 import logging
 import sys
+import threading
+from math import inf
+from typing import Any
 
 from osprotocol._engine.worker.subprocesses import StepSubprocesses
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import loop_s
 from osprotocol._foundation.exit import process_exit
+from osprotocol._runtime.core.attempt import Attempt
 from osprotocol.errors import OSProtocolError
 
 _FINAL_CLEANUP_S = 1.0
@@ -35,14 +42,15 @@ class Shutdown:
 
     Attributes:
         grace_s: the time that running steps have to finish.
-        keeps_runs: whether the worker keeps runs until the process ends, because their steps were still executing at
-            the deadline. The engine then does not call `Membership.leave`, which would release them.
+        stays_alive: whether the worker outlasts its engine, because steps were still executing at the deadline. The
+            engine then does not call `Membership.leave`, which would release its runs and slots.
     """
 
     def __init__(self, worker: Worker, grace_s: float) -> None:
         self._worker = worker
         self.grace_s = worker.processes.grace_s = grace_s
-        self.keeps_runs = False
+        self.stays_alive = False
+        self._blocking_threads: list[threading.Thread] = []
         self._deadline_s: float | None = None
         self._subprocesses: StepSubprocesses | None = None
 
@@ -86,6 +94,7 @@ class Shutdown:
             self._subprocesses.remember()
         self._give_up_steps()
         await self._clean_up()
+        await self._stay_for_threads()
 
     async def _wait_for_steps(self) -> None:
         """Wait until all runs are parked and no abandoned work blocks others, but only until the deadline.
@@ -130,12 +139,39 @@ class Shutdown:
         # Steps that were given up may still have threads, for which the process must not wait at its exit.
         process_exit.has_abandoned_steps |= process_exit.is_ours and worker.running.has_given_up
 
+    async def _stay_for_threads(self) -> None:
+        """Keep the worker alive if threads still block other work."""
+        worker = self._worker
+        if not worker.threads.abandoned_step_by_future:
+            return
+        with contextlib.suppress(OSProtocolError):
+            # Only a commit shows whether the thread of a step that was just given up delays a rollback.
+            await worker.writer.drain()
+        self._blocking_threads = worker.threads.executing(worker.running.blocking_work)
+        if self._blocking_threads:
+            self.stays_alive = True
+            self._record_stop()
+
     def close_store(self) -> None:
-        """Close the store, unless the worker keeps runs. Those are released only when the process ends."""
-        if self.keeps_runs:
+        """Close the store, or have it closed later if the worker stays alive."""
+        if not self.stays_alive:
+            self._worker.store.close()
+        elif process_exit.is_ours:
             process_exit.releases.append(self._release_at_exit)
         else:
-            self._worker.store.close()
+            # Not a task, because the program may close its event loop.
+            threading.Thread(target=self._release_after_threads, name="osprotocol-release", daemon=True).start()
+
+    def _release_after_threads(self) -> None:
+        """Wait for the blocking threads, and then let other workers take the kept runs and slots."""
+        store, key = self._worker.store, self._worker.key
+        store.set_close_timeout(inf)  # The heartbeats have to outlast a slow server.
+        for thread in self._blocking_threads:
+            thread.join()
+        store.set_close_timeout(_FINAL_CLEANUP_S)
+        if key is not None:
+            store.liveness.unregister(key)
+        store.close()
 
     def _release_at_exit(self) -> None:
         """At the process's exit, let other workers take the kept runs, unless they notice the exit anyway."""
@@ -156,21 +192,28 @@ class Shutdown:
                 names,
             )
         # Async steps count too, because they may have started a thread, which only the end of the process stops.
-        # `step.run` is the `Claim` of the step's run. A run's `abandoned_step` was stopped earlier, but still has a
-        # thread.
-        executing_claims = {step.run for step in worker.running.steps}
-        executing_claims.update(
-            attempt.claim for attempt in worker.attempts.values() if attempt.claim.state.abandoned_step is not None
-        )
-        self.keeps_runs = process_exit.is_ours and bool(executing_claims)
+        # `step.run` is the `Claim` of the step's run.
+        executing_claims = {step.run for step in worker.running.steps} if process_exit.is_ours else set()
+        self.stays_alive = bool(executing_claims)
         for attempt in list(worker.attempts.values()):
-            if self.keeps_runs and attempt.claim in executing_claims:
+            threads = self._threads_awaited_by(attempt)
+            for thread in threads:
+                worker.running.note_blocking(thread)
+            if threads or attempt.claim in executing_claims:
                 # Unwind the code, without the command that would release the run.
                 attempt.eviction.leave(None)
             else:
                 attempt.eviction.park_now()
-        if self.keeps_runs:
+        if self.stays_alive:
             self._record_stop()
+
+    def _threads_awaited_by(self, attempt: Attempt) -> list[asyncio.Future[Any]]:
+        """Return the threads that a run's slot or cleanup has to wait for, of which another worker would not know."""
+        if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
+            return list(attempt.cancellation.threads)
+        if attempt.claim.state.cancel == "cancelling":
+            return self._worker.running.stopped_threads_of(attempt.claim)
+        return []
 
     def _record_stop(self) -> None:
         """Mark the worker as stopping, so that the end of this process does not count as a crash against its runs."""

@@ -30,7 +30,7 @@ import asyncio
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import Executor
 from contextlib import suppress
 from contextvars import Context
@@ -101,6 +101,7 @@ class StepThreads(Executor):
         self._waking = 0
         self._is_next_urgent = self._is_delivery_scheduled = False
         self._threads: set[threading.Thread] = set()
+        self._thread_by_call: dict[asyncio.Future[Any], threading.Thread] = {}
         self._retiring: set[int] = set()
         self._garbage = ThreadGarbageCollector()
 
@@ -108,6 +109,10 @@ class StepThreads(Executor):
     def native_ids(self) -> list[int | None]:
         """The native ids of all threads, idle or busy."""
         return [thread.native_id for thread in list(self._threads)]
+
+    def executing(self, calls: Iterable[asyncio.Future[Any]]) -> list[threading.Thread]:
+        """Return the threads that are executing any of these calls. After `shutdown`, each ends with its call."""
+        return [thread for call in calls if (thread := self._thread_by_call.get(call)) is not None]
 
     def hurry_next(self) -> None:
         """Give the next submitted call a thread at once, because its timeout is already running.
@@ -197,7 +202,7 @@ class StepThreads(Executor):
         Each round takes a job or becomes idle, provides for the other jobs and the outcomes, and then executes the job.
         Return True if the thread has joined `_idle`. False ends the thread: it has retired, or enough threads are idle.
         """
-        is_waking = True
+        is_waking, thread = True, threading.current_thread()
         while True:
             with self._lock:
                 # Leave `_waking` under the same lock as the first job is taken, so that `_wake` sees both or neither.
@@ -216,12 +221,14 @@ class StepThreads(Executor):
                 self._wake_loop()
             if job is None:
                 return becomes_idle
+            self._thread_by_call[job[0]] = thread
             self._call(*job)
+            del self._thread_by_call[job[0]]
             if self._retiring and threading.get_ident() in self._retiring:
                 del job  # the error's traceback refers to this frame, so this would be a reference cycle
                 self._retiring.remove(threading.get_ident())
                 self._wake_loop()
-                self._garbage.collect_after(threading.current_thread())
+                self._garbage.collect_after(thread)
                 return False
 
     def _call(self, future: asyncio.Future[Any], function: Callable[[], Any]) -> None:

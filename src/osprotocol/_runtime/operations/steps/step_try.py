@@ -419,6 +419,7 @@ class Try:
         has_successor_in_code = is_stopped_by_run and not (call.branch.rolls_back or attempt.barrier.is_halted)
         if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
             attempt.cancellation.add_thread(call.position, call.name, future)  # what follows waits for the thread
+            attempt.worker.running.note_stopped_thread(future, attempt.claim)
 
     def _record_late(self, future: asyncio.Future[Any]) -> None:
         """Record the outcome of an abandoned thread that has ended."""
