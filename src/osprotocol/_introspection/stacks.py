@@ -164,8 +164,12 @@ def frames_of(coroutine: Any) -> Iterator[FrameType]:
 
 def frames_of_workflow(coroutine: Any) -> Iterator[FrameType]:
     """Yield the frames of a suspended workflow, given the runtime's coroutine that has called its function."""
-    # Begin at what the runtime's coroutine awaits, because `frames_of` would stop at that coroutine's own frame.
-    return frames_of(getattr(coroutine, "cr_await", None))
+    return frames_of(code_of_workflow(coroutine))
+
+
+def code_of_workflow(coroutine: Any) -> Any:
+    """Return what the runtime's coroutine awaits: the coroutine of the workflow's function, until that has ended."""
+    return getattr(coroutine, "cr_await", None)
 
 
 def application_frames(task: asyncio.Task[Any]) -> Iterator[FrameType]:

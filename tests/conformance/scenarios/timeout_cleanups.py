@@ -2,7 +2,7 @@
 
 import contextlib
 
-from osprotocol import Cancel, Retry, RunOptions, Timeout
+from osprotocol import Cancel, Limit, Retry, RunOptions, Timeout
 from osprotocol.errors import InvalidTransitionError, RunCancelledError, RunFailedError, RunTimedOutError
 from tests.conformance.scenarios.harness import CALLBACKS, CLOCK, CRASH, Latch, refused
 from tests.conformance.scenarios.scenario import scenario
@@ -175,6 +175,25 @@ async def a_timeout_ends_a_run_without_cleanup_beside_its_thread(h):
         await h.advance(60)
         await h.result(execution)
         assert "end" not in h.ledger
+
+
+@scenario(6, CLOCK)
+async def a_run_that_times_out_keeps_its_slot_for_the_thread_of_its_child(h):
+    """The next run under its limit begins when that thread has ended."""
+    with slow_thread(h) as reserve:
+        task = h.task(reserve)
+
+        async def flow(ctx, is_first: bool):
+            await (ctx.run(task) if is_first else ctx.step(h.note, "second"))
+
+        limited = h.define(flow, options=RunOptions(timeout=_MINUTE, limit=Limit(1)))
+        first = await h.start(limited, True)
+        await h.until(lambda: h.ledger)
+        second = await h.start(limited, False)
+        await h.advance(60)
+    await h.error(first, RunTimedOutError)
+    await h.result(second)
+    assert h.ledger == ["begin", "end", "second"]
 
 
 @scenario(6, CLOCK)

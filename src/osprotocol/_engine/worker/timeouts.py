@@ -176,6 +176,8 @@ def _may_have_cleanup(attempt: Attempt) -> bool:
     claim = attempt.claim
     if claim.workflow._is_task or not parse_policy(claim.state.policy).graceful or cleanup_limit_us(claim.state) == 0:
         return False
+    if claim.state.children_moving and attempt.scope.has_concurrency_limit():
+        return True  # Only a cancel waits for the child runs, whose threads need the slot too.
     is_settled = attempt.pending_work.has_seen_outcomes and not attempt.pending_work.is_code_running
     return attempt.scheduler.root is None or not is_settled or has_cleanup_code(attempt.scheduler)
 

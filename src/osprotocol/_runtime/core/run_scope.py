@@ -270,7 +270,7 @@ class RunScope(Scope):
 
         Successors wait for as long as the thread takes if the run is cancelled or under a concurrency limit.
         """
-        straggler = Straggler(position, step_name, keeps_slot=self.has_concurrency_limit())
+        straggler = Straggler(position, step_name, ended, keeps_slot=self.has_concurrency_limit())
         if not straggler.keeps_slot and self._claim.state.cancel != "cancelling":
             clock, give_up = self._claim.owner.clock, partial(self._give_up, straggler)
             on_clock = clock.call_at(clock.now() + self.patience_us, give_up)
@@ -343,13 +343,12 @@ class RunScope(Scope):
 
     def _awaited_before_end(self) -> Straggler | None:
         """Return a straggler whose successor is in another run: the next under a concurrency limit, or the parent."""
-        is_awaited = self.is_cleaning_up and not is_cancelled_by_timeout(self._claim.state)
-        if is_awaited and self.stragglers and (self._has_unfinished_parent() or self.has_concurrency_limit()):
+        if self.is_cleaning_up and self.stragglers and (self._is_awaited_by_parent() or self.has_concurrency_limit()):
             return next(iter(self.stragglers), None)
         return next((thread for thread in self.stragglers.threads if thread.keeps_slot), None)
 
-    def _has_unfinished_parent(self) -> bool:
-        key = self._claim.state.parent
+    def _is_awaited_by_parent(self) -> bool:
+        key = None if is_cancelled_by_timeout(self._claim.state) else self._claim.state.parent
         parent = None if key is None else self._journal.read(self._claim.owner.store.loop_reader.load, key)
         return parent is not None and not parent.is_final
 

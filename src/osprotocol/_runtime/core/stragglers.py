@@ -4,8 +4,10 @@ The code receives a cancel at once, as it does in a replay. But a step's thread,
 `ctx.host` may take longer to end. Such a *straggler* belongs to the run's scope (`run_scope.py`).
 """
 
+import asyncio
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from typing import Any
 
 from osprotocol._lifecycle.positions import HOSTED
 from osprotocol._runtime.core.waits import Wait
@@ -19,6 +21,7 @@ class Straggler:
 
     Attributes:
         step: the name of the step, if the operation is one that still executes in a thread.
+        ended: the future of that thread's end.
         is_child: the operation is a child run.
         keeps_slot: it is a thread of a run under a concurrency limit, so the run keeps its slot until the thread ends.
         on_end: called when the straggler is removed.
@@ -27,6 +30,7 @@ class Straggler:
 
     position: str
     step: str | None = None
+    ended: asyncio.Future[Any] | None = None
     is_child: bool = False
     keeps_slot: bool = False
     on_end: Callable[[], None] = lambda: None
