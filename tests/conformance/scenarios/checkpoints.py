@@ -4,7 +4,8 @@ import asyncio
 from contextlib import suppress
 
 from osprotocol.context import current_step
-from osprotocol.errors import RunFailedError, StepFailedError
+from osprotocol.errors import InvalidTransitionError, RunFailedError, StepFailedError
+from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
@@ -399,6 +400,34 @@ async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
     await execution.cancel(graceful=False)
     await execution.wait()
     await h.result(await execution.retry())
+    assert work.starts == [None, None]
+
+
+@scenario(6, CLOCK)
+async def a_cleanup_that_is_cut_off_after_a_timeout_discards_the_checkpoint(h):
+    """The run fails for its timeout before the `finally` step has a record, and the retry still starts over."""
+    work, cleanup = Import(latch := Latch()), Latch()
+
+    async def drop_table():
+        if not cleanup.reached.is_set():
+            await cleanup.step()
+
+    async def flow(ctx):
+        try:
+            await ctx.step(work.run)
+        finally:
+            await ctx.step(drop_table)
+
+    options = RunOptions(timeout=Timeout(ms=60_000), cancel=Cancel(graceful_timeout_ms=1))
+    execution = await h.start(h.define(flow, options=options))
+    await latch.reached.wait()
+    await h.advance(61)
+    await execution.wait()
+    try:
+        retry = await execution.retry()
+    except InvalidTransitionError:  # The worker was slow enough to record that the step was running.
+        retry = await execution.fork()
+    await h.result(retry)
     assert work.starts == [None, None]
 
 

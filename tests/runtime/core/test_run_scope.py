@@ -102,3 +102,16 @@ async def test_no_child_run_is_awaited_once_the_run_has_none():
     rig.claim.update(rig.claim.state.replace(children_moving=0))
     rig.scope.remove_ended_children()
     assert not rig.scope.stragglers
+
+
+@pytest.mark.parametrize(
+    ("event", "is_awaited"),
+    [
+        (("request.closed", "1", "attention", None, '{"outcome":"answered"}'), True),
+        (("child.ended", None, "1", None, "{}"), False),
+    ],
+)
+async def test_only_its_own_end_ends_the_wait_for_a_child_run(event, is_awaited):
+    rig = Rig(event, children_moving=1)
+    rig.scope.add_child("1")
+    assert bool(rig.scope.stragglers) is is_awaited
