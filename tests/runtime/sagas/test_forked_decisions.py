@@ -1,68 +1,26 @@
 """A fork from after a rollback, when it has to request an approval again."""
 
-import contextlib
-
 import pytest
 
-from osprotocol import ApprovalConfig
 from osprotocol.errors import InvalidTransitionError
 from tests.runtime.connected import connected
-from tests.runtime.sagas.effects import deploy, done, fail, forget, gate, held, note, order, ship, start, wait
+from tests.runtime.sagas.effects import deploy, done, fail, forget, note, order, ship, start, wait
+from tests.runtime.sagas.shapes import (
+    answer,
+    block,
+    caught,
+    completed,
+    first,
+    gather,
+    nap,
+    quote,
+    sequence,
+    sign,
+    signing,
+    slow,
+)
 
 __all__ = ["forget"]
-
-
-async def sign(ctx):
-    (await ctx.wait_for_approval("Ship?", config=ApprovalConfig(approvers=["ada"]))).require()
-
-
-signing = deploy(sign, "sagas.forks.signing")
-
-
-def sequence(*parts):
-    async def code(ctx):
-        for part in parts:
-            await part(ctx)
-
-    return code
-
-
-def block(*parts):
-    """Return a saga without undos."""
-
-    async def code(ctx):
-        async with ctx.saga():
-            await sequence(*parts)(ctx)
-
-    return code
-
-
-def gather(*branches):
-    return lambda ctx: ctx.gather(*(branch(ctx) for branch in branches))
-
-
-def first(*branches):
-    return lambda ctx: ctx.first(*(branch(ctx) for branch in branches))
-
-
-def caught(part):
-    async def code(ctx):
-        with contextlib.suppress(Exception):
-            await part(ctx)
-
-    return code
-
-
-def quote(ctx):
-    return ctx.step(note, "quote")
-
-
-def slow(ctx):
-    return ctx.step(held, "slow")
-
-
-def nap(ctx):
-    return ctx.sleep(60)
 
 
 def signed_order(then):
@@ -76,25 +34,6 @@ def signed_order(then):
             await then(ctx)
 
     return code
-
-
-async def answer(client, verdict):
-    await client.clock.settle()
-    [request] = (await client.requests()).items
-    assert request.prompt == "Ship?"
-    await getattr(request, verdict)(by="ada")
-    await client.clock.settle()
-
-
-async def completed(client, part, verdict):
-    """Return a run in which Ada has given her verdict on `part`, and whose steps 2 and 3 have followed."""
-    run = await start(client, sequence(caught(part), lambda ctx: ctx.step(note, "a"), lambda ctx: ctx.step(note, "b")))
-    await answer(client, verdict)
-    gate("slow").set()
-    await client.clock.advance(60)
-    assert (await run.refresh()).status == "completed"
-    done.clear()
-    return run
 
 
 WITHOUT_UNDOS = {
