@@ -10,6 +10,8 @@ from tests.runtime.rig import events_of
 MARKERS = {
     "osprotocol cleanup": m.Cleanup(),
     "osprotocol finishing": m.FinishingStep(),
+    "osprotocol escaping": m.EscapingFailure(),
+    "osprotocol reactions": m.PossibleReactions(),
     "osprotocol resolved": m.ResolvedClauses(),
     "osprotocol draws": m.CountedGeneratedValues(),
     "osprotocol unread": m.UnreadAnswer(),

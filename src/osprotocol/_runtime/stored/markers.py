@@ -42,6 +42,26 @@ class FinishingStep:
 
 
 @dataclass(frozen=True)
+class EscapingFailure:
+    """The failure here was on its way out of a branch (`core/escaping_failures.py`).
+
+    The marker's value is the position of the outermost group that it would stop, and is removed if it was handled.
+    """
+
+    name: ClassVar[str] = "osprotocol escaping"
+
+
+@dataclass(frozen=True)
+class PossibleReactions:
+    """This fork has records that may depend on a decision that it requests again (`replay/reactions.py`).
+
+    The marker's value lists them, and is removed once a replay has reached all records.
+    """
+
+    name: ClassVar[str] = "osprotocol reactions"
+
+
+@dataclass(frozen=True)
 class ResolvedClauses:
     """A branch was stopped here, and its ``except`` clauses count by the classes that their names resolve to.
 
@@ -320,6 +340,8 @@ class RepeatedCall:
 Marker: TypeAlias = (
     Cleanup
     | FinishingStep
+    | EscapingFailure
+    | PossibleReactions
     | ResolvedClauses
     | CountedGeneratedValues
     | UnreadAnswer
@@ -344,6 +366,8 @@ Marker: TypeAlias = (
 _MARKERS_WITHOUT_FIELDS: tuple[Marker, ...] = (
     Cleanup(),
     FinishingStep(),
+    EscapingFailure(),
+    PossibleReactions(),
     ResolvedClauses(),
     CountedGeneratedValues(),
     UnreadAnswer(),
