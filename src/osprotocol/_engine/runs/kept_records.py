@@ -5,7 +5,7 @@
 - A manual *retry* continues a failed or cancelled run, and keeps what the failure has left valid: `kept_for_retry`,
   then `check_children`. The *plan* (`_runtime/replay/retry_plan.py`) says which operations are *forgotten* and executed
   again, and which are *offered* for reuse. `rollbacks.py` has the rules for sagas.
-- A *fork* keeps the journal up to a chosen step: `last_event_to_copy`, then `kept_for_fork`.
+- A *fork* keeps the journal up to a chosen step: `last_event_to_copy`, `events_to_copy`, then `kept_for_fork`.
 
 A run's *cleanup* is what its code did after it received a cancel. Cleanup steps may have undone earlier work, whose
 results a retry would still replay. So a run cannot be retried once such a step has begun.
@@ -14,13 +14,14 @@ A *call* here is a step or a child run, the operations that can have effects. A 
 """
 
 from collections.abc import Iterator
+from itertools import takewhile
 
 from osprotocol._engine.runs import reapproval, rollbacks
 from osprotocol._foundation.clock import to_iso
 from osprotocol._legacy.events import without_cancelled_children
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import SAGAS
-from osprotocol._lifecycle.positions import downstream_of
+from osprotocol._lifecycle.positions import downstream_of, last_operation_by_branch, outermost
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.replay.finished_cleanups import finished_cleanups
 from osprotocol._runtime.replay.history import History
@@ -28,8 +29,15 @@ from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded, may_hold_denial
 from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_after_interruption, plan_retry
 from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
-from osprotocol._runtime.stored.events import CANCEL, LATE_RESULT, POSTPONED, STOPPED_TURN_PREFIX
-from osprotocol._runtime.stored.markers import announces_checkpoints
+from osprotocol._runtime.stored.events import CANCEL, LATE_RESULT, PATCH, POSTPONED, STOPPED_TURN_PREFIX
+from osprotocol._runtime.stored.markers import (
+    Cleanup,
+    PossibleReactions,
+    RaisedDenial,
+    ResolvedClauses,
+    UnreadAnswer,
+    announces_checkpoints,
+)
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
@@ -40,6 +48,8 @@ from osprotocol.protocol.run import RunStatus
 _USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_consequences.FORK}"
 _BEGUN_EVENT_TYPES = ("step.started", "step.retrying", "step.completed", "step.failed", "child.started")
 """The types of the events which show that a step or child run has begun."""
+_MARKERS_FOR_REPLAY = (Cleanup.name, ResolvedClauses.name, UnreadAnswer.name, RaisedDenial.name, PossibleReactions.name)
+"""The names of the markers that say how a replay reaches the records, as after the stop of a branch."""
 
 
 def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event]) -> History:
@@ -329,6 +339,25 @@ def _named_step(events: list[Event], history: History, after_step: str) -> Recor
         advice = f"name an earlier step, or retry the run ({_consequences.FORK}; {_consequences.RETRY})"
         raise InvalidOptionError("after_step", f"{after_step!r} failed; {advice}")
     return ended[0]
+
+
+def events_to_copy(events: list[Event], last_event: int) -> list[Event]:
+    """Return the events up to the number `last_event`, and the inherited markers without which they do not replay.
+
+    If the source is itself a retry or fork, its inherited markers come after all inherited records, whenever they were
+    first written.
+    """
+    copied = [event for event in events if event.number <= last_event]
+    inherited = takewhile(lambda event: event.type != "run.claimed", events)
+    markers = [
+        event
+        for event in inherited
+        if event.number > last_event and event.type == PATCH and event.name in _MARKERS_FOR_REPLAY
+    ]
+    if not markers:
+        return copied
+    last_operation = last_operation_by_branch(read_journal(copied).recorded).get("", 0)
+    return [*copied, *(marker for marker in markers if int(outermost(marker.position or "")) <= last_operation)]
 
 
 def kept_for_fork(events: list[Event]) -> History:
