@@ -47,7 +47,7 @@ async def resolve_mismatch(attempt: Attempt, difference: Difference) -> None:
     """
     claim = attempt.claim
     try:
-        events = await _read_chapter(attempt.worker, claim.state)
+        events = await read_chapter(attempt.worker, claim.state)
         trial = await check_replay(attempt.worker, claim.workflow, claim.state, events)
     except StoreError:
         # Without the journal nothing can be decided, so leave the run to a later claim.
@@ -101,7 +101,7 @@ async def find_earlier_patches(attempt: Attempt) -> None:
     if not (is_edited and uses_patches(claim.workflow)):
         return
     failed_run = claim.state
-    events = await _read_chapter(worker, claim.state)
+    events = await read_chapter(worker, claim.state)
     # The failed attempt is in this journal, before the last retry, or else in the run from which this one was made.
     if retry_indexes := [index for index, event in enumerate(events) if event.type == "run.retrying"]:
         events = events[: retry_indexes[-1]]
@@ -111,12 +111,12 @@ async def find_earlier_patches(attempt: Attempt) -> None:
         if source is None:
             return  # That run has been deleted.
         failed_run = source
-        events = await _read_chapter(worker, source)
+        events = await read_chapter(worker, source)
     trial = await check_replay(worker, claim.workflow, failed_run, events)
     if not trial.differences:
         attempt.history.note_earlier_patches(trial.assumed)
 
 
-async def _read_chapter(worker: Host, run: RunState) -> list[Event]:
+async def read_chapter(worker: Host, run: RunState) -> list[Event]:
     """Read the events of a run's current chapter."""
     return [event async for page in read_pages(worker, run, run.chapter) for event in page]

@@ -73,6 +73,7 @@ from osprotocol.workflow import Workflow, find_workflow
 
 # Clients that execute no runs do not need these. `Backend.start_monitoring` imports them when a worker starts.
 lazy from osprotocol._engine.worker.mismatches import find_earlier_patches, resolve_mismatch
+lazy from osprotocol._engine.worker.reactions import check_reactions, needs_check
 lazy from osprotocol._runtime.operations.context import execute_workflow
 
 _RETRY_S = 0.2
@@ -235,9 +236,8 @@ class Worker:
         can_start_now = attempt is None and events[0].number == state.chapter
         # A run has an `origin` if it is a retry or fork of another run.
         if can_start_now and (state.attempt > 1 or state.origin is not None):
-            # A retry or fork whose code uses patches must go through `_catch_up`, because `find_earlier_patches` runs
-            # while the journal is loading.
-            can_start_now = not uses_patches(workflow)
+            # A retry or fork must go through `_catch_up` if `_check_inherited_records` has work to do.
+            can_start_now = not (uses_patches(workflow) or needs_check(events))
         if attempt is None:
             attempt = self.make_attempt(self, workflow, state, History())
         else:
@@ -271,7 +271,7 @@ class Worker:
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         """Read the journal of an attempt, start or continue its code, and pass on the events that it missed."""
         is_warm = attempt.scheduler.root is not None  # Only code that has started has a root branch.
-        missed = await catch_up(attempt, claimed, self.quarantine, find_earlier_patches)
+        missed = await catch_up(attempt, claimed, self.quarantine, self._check_inherited_records)
         attempt.scheduler.set_loading(False)
         if not attempt.claim.is_over:
             if not is_warm:
@@ -282,6 +282,13 @@ class Worker:
             # The code never started, so nothing else would end the attempt and free its slot.
             # This calls `attempt_ended`, with `Unwind` as the error and no result.
             attempt.has_ended(Unwind(), None)
+
+    @staticmethod
+    async def _check_inherited_records(attempt: Attempt) -> None:
+        """Run the replay checks that a retry or fork may need before its code starts."""
+        await check_reactions(attempt)
+        if not attempt.claim.is_over:
+            await find_earlier_patches(attempt)
 
     def start_code(self, attempt: Attempt) -> None:
         """Call the workflow's function for an attempt whose journal has been read."""

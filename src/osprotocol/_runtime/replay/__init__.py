@@ -8,6 +8,7 @@
 - `finished_cleanups.py`: which cleanup steps a retry warns about.
 - `saga_blocks.py`: the sagas in a history. `saga_outline.py`: how they affect the plan of a retry.
 - `lost_rollbacks.py`: which rollbacks a fork cannot replay, because it requests a decision again.
+- `reactions.py`: what such a fork gives up if a parallel branch has reacted to the decision.
 - `undone_calls.py`: which calls of a restarted saga need a person's confirmation.
 - `undone_checkpoints.py`: whether a step may continue from its checkpoint.
 

@@ -54,11 +54,24 @@ def _successful_calls(records: Iterable[Recorded]) -> list[Recorded]:
 
 def cleanup_warning(cleanups: Sequence[Recorded]) -> str:
     """Return the warning about finished cleanup calls for the log of the retry."""
+    return (
+        f"{_listed(cleanups)} already ran after the failure, and will not run again. If that cleanup has released or "
+        "undone something, this retry continues without it; use ctx.saga() for work that a retry must begin again"
+    )
+
+
+def cleanups_in_fork_warning(history: History, offered: Iterable[str]) -> str | None:
+    """Return the warning for a fork that reuses the cleanup of stopped branches; None if `offered` has no such call."""
+    cleanups = _successful_calls(history.recorded[position] for position in filter(history.markers.is_cleanup, offered))
+    if not cleanups:
+        return None
+    return (
+        f"{_listed(cleanups)} already ran as cleanup after an answer that is now requested again, and will not run "
+        "again. If that cleanup has released or undone something, another answer lets this run continue without it"
+    )
+
+
+def _listed(cleanups: Sequence[Recorded]) -> str:
     calls = list(dict.fromkeys(record.description for record in cleanups))
     listed = ", ".join(calls[:_MAX_LISTED_CALLS])
-    if len(calls) > _MAX_LISTED_CALLS:
-        listed += f" and {len(calls) - _MAX_LISTED_CALLS} more"
-    return (
-        f"{listed} already ran after the failure, and will not run again. If that cleanup has released or undone "
-        "something, this retry continues without it; use ctx.saga() for work that a retry must begin again"
-    )
+    return f"{listed} and {len(calls) - _MAX_LISTED_CALLS} more" if len(calls) > _MAX_LISTED_CALLS else listed
