@@ -32,6 +32,7 @@ from osprotocol._runtime.calls.describe import Arguments, DescribedStep, Operati
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch, Wait
+from osprotocol._runtime.core.escaping_failures import EscapingFailures
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
 from osprotocol._runtime.operations.sagas.block import OpenBlock, Undo
 from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN_PROBLEM, supervisor_of
@@ -85,6 +86,7 @@ class EmbeddedSaga(Saga):
         _require_stack_room(_ROLLBACK_FRAMES)
         branch = self._branch = self._calling_branch(self._call_site)
         self._began_in_cleanup = branch.is_stopped and is_in_cleanup(frames_of_branch())
+        await self._wait_for_replayed_failures()
         await self._receive_pending_interruption()
         position = branch.next_position()
         self._block = self._supervisor.open(position, self._replay_or_record_start(position))
@@ -92,6 +94,15 @@ class EmbeddedSaga(Saga):
         # The callback runs as soon as the code in the block suspends for the first time.
         self._attempt.scheduler.loop.call_soon(setattr, self, "_has_yielded", True)
         return self
+
+    async def _wait_for_replayed_failures(self) -> None:
+        """In a retry, do not begin a new block while a failure of an earlier attempt is about to stop it."""
+        attempt, branch = self._attempt, self._branch
+        position = next_position(branch.position)
+        if position in attempt.history.recorded or branch.is_stopped:
+            return
+        if failures := attempt.local(EscapingFailures).threats_to(attempt.journal, branch, position):
+            await ContextOperation(attempt, "ctx.saga", _wait_for_failures, failures)
 
     def _replay_or_record_start(self, position: str) -> int:
         """Replay or write the block's first record, and return the branch number of the block's body."""
@@ -317,6 +328,13 @@ async def _wait_at_edge(attempt: Attempt, branch: Branch) -> None:
     await attempt.pass_boundary(branch, durable=False)
     # Deliberately not in a `finally` block. After a cancel, the position must stay used, or a replay would mistake the
     # first record of the cleanup for the edge.
+    branch.release_position()
+
+
+async def _wait_for_failures(attempt: Attempt, branch: Branch, failures: list[str]) -> None:
+    """Wait before a block starts until `failures` stop the branch or are handled. Positions: as in `_wait_at_edge`."""
+    branch.next_position()
+    await attempt.local(EscapingFailures).wait(attempt.journal, attempt.scheduler, branch, failures)
     branch.release_position()
 
 
