@@ -2,7 +2,8 @@
 
 Suppose that one outage fails a step, and then also the step in its `finally` block. The retry is planned from the
 second failure. It repeats the cleanup, and then the recorded error of the first step escapes again. `Completer` uses
-this module to give such a retry another pass instead of counting it as failed.
+this module to give such a retry another pass instead of counting it as failed. Sagas in parallel branches wait for that
+pass; see `_runtime/core/escaping_failures.py`.
 """
 
 from osprotocol._runtime.core.attempt import Attempt
