@@ -72,7 +72,7 @@ SHAPES = {
     "finally": gather(closing, paying),
     "the saga comes first": gather(paying, closing),
     "a context manager": gather(in_a_context_manager, paying),
-    "a longer cleanup": gather(finishing(upload, sequence(close, nap, say("log"))), paying),
+    "a longer cleanup": gather(finishing(upload, sequence(close, lambda ctx: ctx.sleep(30), say("log"))), paying),
     "a cleanup with branches": gather(finishing(upload, gather(close, say("log"))), paying),
     "two blocks": gather(finishing(closing, say("log")), paying),
     "a failed child run": gather(finishing(lambda ctx: ctx.run(deploy(upload, "doomed.child")), close), paying),
@@ -133,9 +133,10 @@ async def test_a_saga_begins_once_more_after_a_timeout_in_the_cleanup(client, re
     outage.add("upload")
     code = gather(finishing(upload, lambda ctx: ctx.step(held, "close")), order(wait))
     run = await after_the_failure(client, code, timeout=100, retry=retry)
-    await client.clock.advance(99)
-    gate("close").set()
+    await client.clock.advance(100)
     await retried(client, run)
+    gate("close").set()
+    await client.clock.advance(2)
     assert payments() == ["charge", "refund", "charge"]
 
 
@@ -145,7 +146,7 @@ async def test_a_saga_begins_once_more_if_an_interruption_has_overtaken_its_roll
     outage.add("upload")
     with client.clock.hold():
         run = await after_the_failure(client, gather(upload, order(wait, undo=(held, "refund"))), timeout=5)
-        await (run.cancel() if interruption == "cancel" else client.clock.advance(4))
+        await (run.cancel() if interruption == "cancel" else client.clock.advance(5))
         await client.clock.settle()
         gate("refund").set()
         await run.wait()

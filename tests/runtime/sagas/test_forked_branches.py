@@ -105,7 +105,9 @@ async def test_a_second_retry_repeats_nothing(client):
 
 @connected
 async def test_the_fork_of_a_fork_replays_the_rollback_of_a_stopped_saga(client):
-    run = await start(client, sequence(caught(gather(sequence(nap, fail), order(wait))), say("a"), say("b")))
+    run = await start(
+        client, sequence(caught(gather(sequence(nap, fail), order(gather(wait, quote)))), say("a"), say("b"))
+    )
     await client.clock.advance(60)
     for _ in range(2):
         done.clear()
