@@ -12,6 +12,8 @@ MARKERS = {
     "osprotocol finishing": m.FinishingStep(),
     "osprotocol stopped during": m.StoppedDuring(),
     "osprotocol stopped before": m.StoppedBefore(),
+    "osprotocol escaping": m.EscapingFailure(),
+    "osprotocol reactions": m.PossibleReactions(),
     "osprotocol resolved": m.ResolvedClauses(),
     "osprotocol draws": m.CountedGeneratedValues(),
     "osprotocol unread": m.UnreadAnswer(),

@@ -132,6 +132,11 @@ class BranchGroup(Scope):
         self.held_back: frozenset[str] = frozenset()
         self.has_code = False
 
+    @property
+    def failure(self) -> BaseException | None:
+        """The error that has stopped the group, if one has."""
+        return None if self.stopped_by is None else self.stopped_by.error
+
     def raise_at_end(self, error: Exception) -> None:
         """Set the `final_error`, unless there is one."""
         self.final_error = self.final_error or error
