@@ -31,7 +31,7 @@ from tests.lab.memory_disk import folder_in_memory
 from tests.lifecycle.situations import SITUATIONS
 from tests.store.stores import commit, insert_old
 
-STATEMENTS = 246
+STATEMENTS = 247
 """How many statements the opening of a file of version 1 has; a test counts them."""
 _STARTERS = 6
 _PATIENCE_S = 60.0

@@ -21,6 +21,7 @@ from osprotocol._engine.worker.completer import Completer
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.shutdown import Shutdown
+from osprotocol._engine.worker.timeouts import Timeouts
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._runtime.core.attempt import Attempt
@@ -87,7 +88,7 @@ CALLS = (
     Call("a commit is told", Writer, "_finish"),
     # Waiting
     Call("what is due is done", DueTimers, "_fire_due"),
-    Call("a timeout is judged", Completer, "apply_timeout"),
+    Call("a timeout is judged", Timeouts, "apply"),
     Call("a cancel is judged", Completer, "consult_before_cancel"),
     Call("a run leaves memory", Eviction, "_unwind"),
     Call("an answer is handed out", History, "note_answer"),

@@ -168,6 +168,7 @@ class RunState:
         saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while a block rolls back. None after the run's end.
         has_own_cleanup_timeout: its program has set a ``graceful_timeout_ms`` of 10,000, which `policy` omits.
         has_unnamed_starter: Python code without ``by`` has started it, or the run from which it has its starters.
+        is_cleanup: it is a child run that a cleanup of its parent has started, so only the parent's end cancels it.
         requests: its open requests, and the request that closed last. This is not a column, and must stay the last
             field.
     """
@@ -247,6 +248,7 @@ class RunState:
     saga: str | None = None
     has_own_cleanup_timeout: bool | None = None
     has_unnamed_starter: bool | None = None
+    is_cleanup: bool | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
@@ -405,7 +407,7 @@ _IMMUTABLE = frozenset(
 ) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
 _IMMUTABLE |= {"queue", "expires_at", "keep_us", "started_in"}
 _IMMUTABLE |= {"has_declared_timeout", "has_timed_ancestor", "start_functions", "has_own_cleanup_timeout"}
-_IMMUTABLE |= {"has_unnamed_starter"}
+_IMMUTABLE |= {"has_unnamed_starter", "is_cleanup"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """The columns that a command may change."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields

@@ -36,7 +36,7 @@ from osprotocol.errors import (
     UntrustedDatabaseError,
 )
 
-SCHEMA_VERSION = 27
+SCHEMA_VERSION = 28
 SCHEMA = read_sql("_sqlite", "runs.sql") + read_sql("_sqlite", "books.sql")
 """The SQL that creates the current schema in a new file."""
 MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in range(2, SCHEMA_VERSION + 1)}

@@ -261,6 +261,45 @@ async def a_cancelled_child_run_waits_for_its_thread_only_for_its_parent(h):
         assert h.ledger == ["begin"]
 
 
+async def _releasing_in_a_child(h):
+    @h.workflow
+    async def release(ctx):
+        await ctx.sleep(60)
+        await ctx.step(h.note, "released")
+
+    @h.workflow
+    async def flow(ctx):
+        try:
+            await ctx.step(h.note, "work")
+        finally:
+            await ctx.run(release)
+            await ctx.step(h.note, "told")
+
+    return await h.start(flow)
+
+
+@scenario(5, CLOCK)
+async def a_cancel_lets_the_child_run_of_a_finally_block_finish(h):
+    """The child continues even if the run was paused, and the rest of the block follows."""
+    execution = await _releasing_in_a_child(h)
+    await execution.pause()
+    await h.settle()
+    await execution.cancel()
+    await h.settle()
+    await h.advance(61)
+    await h.error(execution, RunCancelledError)
+    assert (h.ledger, execution.snapshot.error) == (["work", "released", "told"], None)
+
+
+@scenario(5)
+async def a_forced_cancel_ends_the_child_run_of_a_finally_block(h):
+    """No child run outlasts its parent."""
+    execution = await _releasing_in_a_child(h)
+    await execution.cancel(graceful=False)
+    [child] = (await h.client.runs(parent=execution.id)).items
+    await h.error(await h.client.get(child.id), RunCancelledError)
+
+
 async def _two_under_a_limit(h, function, **options):
     """Start two runs that share one slot, and let the first one's thread execute for a minute."""
 

@@ -197,6 +197,19 @@ async def a_run_that_times_out_keeps_its_slot_for_the_thread_of_its_child(h):
 
 
 @scenario(6, CLOCK)
+async def a_cancel_between_attempts_waits_for_the_thread_that_timed_out(h):
+    """The cleanup begins after it."""
+    with slow_thread(h) as reserve:
+        execution = await _renting(h, lambda ctx: ctx.step(reserve), retry=Retry(attempts=1, delay_ms=600_000))
+        await h.until(lambda: "begin" in h.ledger)
+        await h.advance(60)
+        await execution.cancel()
+        await h.advance(1)
+    await h.error(execution, RunCancelledError)
+    assert h.ledger == ["rent", "begin", "end", "give back"]
+
+
+@scenario(6, CLOCK)
 async def only_the_last_timeout_leaves_the_try_block(h):
     """One that is retried continues inside it."""
     execution = await _renting(h, retry=_ONCE_MORE)

@@ -220,11 +220,6 @@ async def test_a_sleep_in_it_is_waited_for(client):
     assert (await problem_of(run), done) == (None, ["work", "refund", "handler"])
 
 
-@workflow(name="cleanups.waits")
-async def waits(ctx: Context) -> None:
-    await ctx.wait_for_message("never")
-
-
 async def ask_to_unlock(ctx):
     await asyncio.gather(ctx.wait_for_approval("Unlock?"))
 
@@ -236,7 +231,6 @@ async def ask_in_a_host(ctx):
 WAITS = {
     "sleep": lambda ctx: ctx.sleep(60),
     "approval": lambda ctx: ctx.wait_for_approval("Unlock?"),
-    "child": lambda ctx: ctx.run(waits),
     "hosted approval": lambda ctx: ctx.host(ask_to_unlock(ctx)),
     "hosted twice": lambda ctx: ctx.host(ask_in_a_host(ctx)),
 }

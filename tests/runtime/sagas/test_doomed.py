@@ -127,12 +127,11 @@ async def test_the_saga_still_waits_after_a_crash(client):
         assert ((await heir.get(run.id)).status, payments()) == ("completed", ["charge", "refund", "charge"])
 
 
-@both_ways
 @connected
-async def test_a_saga_begins_once_more_after_a_timeout_in_the_cleanup(client, retry):
+async def test_a_saga_begins_once_more_after_a_timeout_in_the_cleanup(client):
     outage.add("upload")
     code = gather(finishing(upload, lambda ctx: ctx.step(held, "close")), order(wait))
-    run = await after_the_failure(client, code, timeout=100, retry=retry)
+    run = await after_the_failure(client, code, timeout=100, retry=AGAIN)
     await client.clock.advance(100)
     await retried(client, run)
     gate("close").set()

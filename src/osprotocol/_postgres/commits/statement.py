@@ -67,6 +67,7 @@ _USUALLY_NULL = (
     *(column for column in _RARELY_CHANGED if getattr(RunState(), column) is None),
     *("parent", "parent_id", "position", "origin", "idempotency_key", "when_full", "queue", "expires_at", "keep_us"),
     *("started_in", "has_declared_timeout", "has_timed_ancestor", "start_functions", "has_own_cleanup_timeout"),
+    "is_cleanup",
 )
 """Columns that are null in most new runs."""
 _USUALLY_ZERO = (

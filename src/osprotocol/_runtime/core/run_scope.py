@@ -8,6 +8,7 @@ it, its *successors*, join this scope in `Attempt.pass_boundary`.
 """
 
 import asyncio
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Any, NoReturn, Protocol
@@ -285,6 +286,13 @@ class RunScope(Scope):
         ended.add_done_callback(lambda _: self.remove(straggler))
         self._store_wait()
 
+    def add_threads(self, step_by_thread: Mapping[asyncio.Future[Any], StepRef]) -> None:
+        """Add those of these threads that are no stragglers yet."""
+        known = {straggler.ended for straggler in self.stragglers.threads}
+        for ended, (name, position) in step_by_thread.items():
+            if ended not in known and not ended.done():
+                self.add_thread(position, name, ended)
+
     def add_child(self, position: str) -> None:
         """Add a child run that was cancelled with this run as a straggler, unless it has already ended."""
         state = self._claim.state
@@ -389,11 +397,7 @@ class RunScope(Scope):
         """
         if not self._claim.state.timed_out:
             self._journal.write_buffer.send(c.RecordTimeout(self._claim.epoch))
-        straggler_positions = {straggler.position for straggler in self.stragglers}
-        # Make a straggler of each executing thread that is not one yet.
-        for ended, (name, position) in self.threads.items():
-            if position not in straggler_positions:
-                self.add_thread(position, name, ended)
+        self.add_threads(self.threads)
         root_task = None if self._scheduler.root is None else self._scheduler.root.task
         while self.threads and root_task is not None and not root_task.done():
             await asyncio.wait((*self.threads, root_task), return_when=asyncio.FIRST_COMPLETED)

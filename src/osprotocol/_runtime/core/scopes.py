@@ -9,9 +9,10 @@ branch. Scopes nest as the code does, and a scope's position is a prefix of the 
 
 Work ends early in eight ways:
 
-1. A *cancel*. The store cancels the child runs and closes the requests (`_lifecycle/completion.py`). `RunScope.update`
-   makes the cancel due, so nothing starts. Once the recorded outcomes are delivered, `RunScope.deliver` interrupts the
-   steps and waits, in all groups and hosted code. A forced cancel ends the run in the store, which unwinds the code.
+1. A *cancel*. The store closes the requests, and cancels the child runs that no cleanup has started
+   (`_lifecycle/completion.py`). `RunScope.update` makes the cancel due, so nothing starts. Once the recorded outcomes
+   are delivered, `RunScope.deliver` interrupts the steps and waits, in all groups and hosted code. A forced cancel ends
+   the run in the store, which unwinds the code.
 2. A *held-back cancel*. `RunScope.hold_back_for_cleanup` lets code that is already in a `finally` block finish that
    first (`shield.py`). Other steps are interrupted at once.
 3. A *group's stop*, for `FAILURE`. `FanOut._on_error` calls `stop_group`. Waits end, and steps and child runs finish.
@@ -34,8 +35,8 @@ Two rules hold for all of them:
 
 - Stopped work ends before its successor begins. Each scope says in `next_wait` what is unfinished, and `Scope.join`
   waits for it. A thread or a child run can outlast the scope that started it. It then belongs to the run's scope, as a
-  *straggler*, and the operations after it join that scope (`stragglers.py`). The exceptions are the threads that
-  unwinding or a step's own timeout leaves, and the two waits that give up after `RunScope.patience_us`.
+  *straggler*, and the operations after it join that scope (`stragglers.py`). A thread that a timeout has left
+  becomes one only at a cancel, and only in its own worker. Two waits give up after `RunScope.patience_us`.
 - A guess from the code's frames decides only live, and the journal has its result. For the run, that is the place of
   ``cancel.delivered`` among the outcomes. For a branch, it is its `StopEffect` (`groups.py`).
 

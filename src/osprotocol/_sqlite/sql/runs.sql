@@ -141,6 +141,7 @@ CREATE TABLE runs (
   saga TEXT,
   has_own_cleanup_timeout INTEGER,
   has_unnamed_starter INTEGER,
+  is_cleanup INTEGER,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)

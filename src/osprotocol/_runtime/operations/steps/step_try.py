@@ -404,6 +404,7 @@ class Try:
         call, attempt = self._call, self._call.attempt
         self.abandoned_thread = future  # before `_has_thread` is read; see `_call_function`
         attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
+        attempt.worker.running.note_abandoned(attempt.claim.id, (call.name, call.position), future)
         future.add_done_callback(self._record_late)
         # If this is False, the wait has ended because the step timed out or the claim is over.
         is_stopped_by_run = call.branch.is_withdrawn or self.is_cancelled or step.is_stopped
