@@ -112,7 +112,7 @@ class Hints:
         paused_run_ids = [wait.run_id or run.id for wait in run.waiting_on if wait.kind == "paused"]
         arguments = [f"resume {run_id}" for run_id in paused_run_ids] + [f"worker {system.quote(self.target)}"]
         worker_hint = f"continues with: {'  and then: '.join(map(self.command, arguments))}"
-        if repeat is None or paused_run_ids:
+        if repeat is None or paused_run_ids or run.cancelling:  # A repetition would begin the cancelled work anew.
             return worker_hint
         return f"continues when you repeat this {repeat}\n  in a worker instead, it {worker_hint}"
 
