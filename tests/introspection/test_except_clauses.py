@@ -163,9 +163,8 @@ async def wait_and_ship(ctx):
 @connected
 async def test_a_stop_that_an_earlier_release_recorded_replays_by_spelling(client, monkeypatch, clause, last):
     with monkeypatch.context() as earlier:
-        earlier.setattr(
-            groups, "_stop_effect_for", lambda _, branch: groups._stop_effect_from_frames(branch, by_spelling=True)
-        )
+        earlier.setattr(groups, "_effect_at", lambda attempt, position, marker, guess: guess())
+        earlier.setattr(groups.stops, "was_stopped_by_spelling", lambda journal, position: True)
         earlier.setattr(decide, "NEWEST_FORMAT", SAGAS)
         run = await lose(client, loser_with(clause), wait_and_ship)
         await client.crash()
