@@ -579,6 +579,25 @@ async def rollback_behind_slow_child(burst):
     await burst.finish(runs, "cancelled", answers=False)
 
 
+@scenario("event.long_cleanup", "event.final_timeout", cancel=("cancelled",), timeout=("failed",))
+async def long_cleanup(burst, status):
+    async def rent(ctx: Context, number: int) -> None:
+        try:
+            await ctx.sleep(10_000)
+        finally:
+            await ctx.sleep(30)
+            await ctx.step(echo, number)
+
+    flow = define(rent, timeout=15)
+    await burst.open()
+    runs = await burst.start(flow)
+    if status == "cancelled":
+        await burst.each(lambda run: run.cancel(), runs)
+    for _ in range(3):
+        await burst.pass_time(20)
+    await burst.finish(runs, status, answers=False)
+
+
 @scenario(
     *("step.limit", "task.step_limit", "event.crowd"),
     free=(Limit(1_000, starts=1_000, per=1),),
