@@ -5,7 +5,7 @@ import logging
 from contextlib import asynccontextmanager
 from datetime import timedelta
 
-from osprotocol import Context, Limit, RunOptions, Timeout, current_step, step, task, workflow
+from osprotocol import Cancel, Context, Limit, RunOptions, Timeout, current_step, step, task, workflow
 from osprotocol._services.incidents.health_snapshot import take_health_snapshot
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.webhooks.receivers import Receiver
@@ -132,7 +132,7 @@ async def timed_out(it):
     return "4 runs of dawdling timed out"
 
 
-@workflow(name="refunding_late")
+@workflow(name="refunding_late", cancel=Cancel(graceful_timeout_ms=10_000))
 async def refunding(ctx: Context, seconds: int) -> None:
     try:
         await ctx.sleep(600)
