@@ -154,7 +154,7 @@ async def test_a_disturbed_rollback_still_undoes_the_order(play, cause, record_p
     impossible = {
         Kind.FAILURE: (),
         Kind.CANCEL: (*RUN_TIMEOUTS, Kind.PAUSE_AND_CANCEL),
-        Kind.RUN_TIMEOUT: RUN_TIMEOUTS,
+        Kind.RUN_TIMEOUT: (*RUN_TIMEOUTS, Kind.PAUSE_AND_CANCEL),
     }[cause]
     seconds = [
         second
