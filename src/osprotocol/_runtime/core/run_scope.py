@@ -271,7 +271,10 @@ class RunScope(Scope):
 
         Successors wait for as long as the thread takes if the run is cancelled or under a concurrency limit.
         """
-        straggler = Straggler(position, step_name, ended, keeps_slot=self.has_concurrency_limit())
+        # Only this process can detect the end of the thread, so it counts as busy work, which keeps the run from being
+        # parked. It produces no outcome. `track_work` returns the function that ends the count.
+        on_end = self._scheduler.track_work(is_busy=True, for_outcome=False)
+        straggler = Straggler(position, step_name, ended, keeps_slot=self.has_concurrency_limit(), on_end=on_end)
         if not straggler.keeps_slot and self._claim.state.cancel != "cancelling":
             clock, give_up = self._claim.owner.clock, partial(self._give_up, straggler)
             on_clock = clock.call_at(clock.now() + self.patience_us, give_up)
@@ -280,9 +283,6 @@ class RunScope(Scope):
             ended.add_done_callback(lambda _: on_clock.cancel())
             ended.add_done_callback(lambda _: in_real_time.cancel())
         self._add(straggler)
-        # Only this process can detect the end of the thread, so it counts as busy work, which keeps the run from being
-        # parked. It produces no outcome. `track_work` returns the function that ends the count.
-        straggler.on_end = self._scheduler.track_work(is_busy=True, for_outcome=False)
         ended.add_done_callback(lambda _: self.remove(straggler))
         self._store_wait()
 
