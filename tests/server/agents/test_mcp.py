@@ -81,7 +81,7 @@ async def test_a_failed_run_and_wrong_arguments_are_errors_that_a_model_can_read
 
 async def test_a_tool_that_does_not_exist_is_an_error_of_the_protocol() -> None:
     async with agents() as made:
-        assert (await call(made, "clerk", "nothing"))["code"] == -32602
+        assert (await call(made, "clerk", "no_such_tool"))["code"] == -32602
 
 
 async def test_who_may_only_look_starts_nothing() -> None:
