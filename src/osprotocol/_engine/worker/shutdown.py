@@ -209,7 +209,7 @@ class Shutdown:
 
     def _threads_awaited_by(self, attempt: Attempt) -> list[asyncio.Future[Any]]:
         """Return the threads that a run's slot or cleanup has to wait for, of which another worker would not know."""
-        if attempt.scope.threads and attempt.scope.has_concurrency_limit():
+        if attempt.scope.threads_keep_slot():
             return list(attempt.scope.threads)
         if attempt.claim.state.cancel == "cancelling":
             return [thread.ended for thread in attempt.scope.stragglers.threads if thread.ended is not None]

@@ -103,7 +103,7 @@ class Timeouts:
         """
         # Put the running steps in the journal at once, because they are about to be cut off.
         self._host.running.record_now(self._host.running.of_run(attempt.claim.key))
-        if _threads_keep_slot(attempt):
+        if attempt.scope.threads_keep_slot():
             for step in self._host.running.of_run(attempt.claim.key):
                 step.stop()
             await attempt.scope.wait_for_threads_after_timeout()
@@ -148,7 +148,7 @@ class Timeouts:
         """Release a child run whose parent has timed out and is retried, so that its executing steps begin again."""
         steps = list(self._host.running.of_run(attempt.claim.key))
         is_ending = attempt.eviction.is_ending or attempt.claim.state.saga == "undoing"
-        if not steps or attempt.claim.is_over or is_ending or _threads_keep_slot(attempt):
+        if not steps or attempt.claim.is_over or is_ending or attempt.scope.threads_keep_slot():
             return
         attempt.claim.log("warning", "a run above this one has timed out, so the steps of this run begin again")
         self._host.running.record_now(steps)
@@ -180,11 +180,6 @@ def _may_have_cleanup(attempt: Attempt) -> bool:
         return True  # Only a cancel waits for the child runs, whose threads need the slot too.
     is_settled = attempt.pending_work.has_seen_outcomes and not attempt.pending_work.is_code_running
     return attempt.scheduler.root is None or not is_settled or has_cleanup_code(attempt.scheduler)
-
-
-def _threads_keep_slot(attempt: Attempt) -> bool:
-    """Return whether the run has threads, which cannot be stopped, and a slot that it must keep until they end."""
-    return bool(attempt.scope.threads) and attempt.scope.has_concurrency_limit()
 
 
 def _uses_sagas(attempt: Attempt) -> bool:

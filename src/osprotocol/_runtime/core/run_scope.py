@@ -266,6 +266,10 @@ class RunScope(Scope):
                 state = None if state.parent is None else self._journal.read(load, state.parent)
         return False
 
+    def threads_keep_slot(self) -> bool:
+        """Return whether the run has threads, which cannot be stopped, and a slot that it must keep until they end."""
+        return bool(self.threads) and self.has_concurrency_limit()
+
     def add_thread(self, position: str, step_name: str, ended: asyncio.Future[Any]) -> None:
         """Add the thread of a stopped step as a straggler, until `ended` is done.
 
