@@ -221,14 +221,18 @@ def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
         is_graceful = is_graceful or has_cancel or event.type == "run.cancelling"
         if event.type == "run.recovered" and (has_outcome or has_cancel):
             return True
-        if event.type == "run.failed":
-            return "cleanup" in (decode(event.value).get("details") or {})
-        if event.type == "run.cancelled":
-            end = decode(event.value)
-            is_by_denial = end.get("by", "") is None  # The code has then run to its end.
-            was_forced_at_once = has_outcome and not is_graceful and not is_by_denial
-            return was_forced_at_once or "error" in end or CLEANUP_INTERRUPTED in end
+        if event.type in ("run.failed", "run.cancelled"):
+            return _has_cut_off_code(event, had_no_time=has_outcome and not is_graceful)
     return False
+
+
+def _has_cut_off_code(end_event: Event, *, had_no_time: bool) -> bool:
+    """Return whether the end of a run has cut its code off. `had_no_time`: nothing had let the code clean up."""
+    end = decode(end_event.value)
+    if end_event.type == "run.failed":
+        return "cleanup" in (end.get("details") or {})
+    is_by_denial = end.get("by", "") is None  # The code has then run to its end.
+    return (had_no_time and not is_by_denial) or "error" in end or CLEANUP_INTERRUPTED in end
 
 
 def _is_outcome_of(event: Event, call: _ExecutedCall) -> bool:
