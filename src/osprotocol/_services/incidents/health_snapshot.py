@@ -222,16 +222,8 @@ def read_health_snapshot(
         "schedules": lambda: all_schedules(reader, now),
         "deadlocks": lambda: all_cycles(reader),
         "jammed_runs": lambda: _read_jammed_runs(reader, jam_reason_by_run_id),
-        "silences": lambda: [
-            silence
-            for silence in read_silent_runs(reader, now, responsive_ids)
-            if silence.run_id not in jam_reason_by_run_id
-        ],
-        "slow_cleanups": lambda: [
-            cleanup
-            for cleanup in read_slow_cleanups(reader, now, responsive_keys)
-            if cleanup.run_id not in jam_reason_by_run_id
-        ],
+        "silences": lambda: _without_runs(jam_reason_by_run_id, read_silent_runs(reader, now, responsive_ids)),
+        "slow_cleanups": lambda: _without_runs(jam_reason_by_run_id, read_slow_cleanups(reader, now, responsive_keys)),
         "shortages": lambda: [
             *filter(None, reader.read_all(lambda row: _read_shortage(reader, roster, *row), rows(*requests_query)))
         ],
@@ -247,6 +239,10 @@ def read_health_snapshot(
         receivers={receiver.name: receiver.workflow for receiver in map(Receiver._make, rows("all_receivers"))},
         **dict(zip(read_by_field, reader.read_all(lambda read: read(), list(read_by_field.values())), strict=True)),
     )
+
+
+def _without_runs[Fact: (SilentRun, SlowCleanup)](run_ids: Collection[str], facts: Iterable[Fact]) -> list[Fact]:
+    return [fact for fact in facts if fact.run_id not in run_ids]
 
 
 def _jam_reasons(peers: Iterable[Peer]) -> dict[str, str]:

@@ -57,7 +57,7 @@ def read_silent_runs(reader: Reader, now: int, worker_ids: Collection[str]) -> l
         if worker not in worker_ids:
             continue
         run = SilentRun(run_id, workflow, step=UNKNOWN_STEP, since=max(recorded_at, saved_at), usual_us=None, saga=saga)
-        # An abandoned step's thread still holds the run's slot under a limit, and no timeout will end it.
+        # An abandoned step's thread still holds the run's slot or delays its cleanup, and no timeout will end it.
         has_timeout_by_step = {abandoned_step: False} if abandoned_step else read_running_steps(reader, key)
         runs_with_steps.append((run, has_timeout_by_step))
 
