@@ -377,11 +377,7 @@ async def a_cleanup_after_hosted_code_gave_up_discards_the_checkpoint(h):
     assert work.starts == [None, None]
 
 
-@scenario(5, CLOCK)  # while the clock stands still, the cleanup gets no record of its own
-async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
-    """A forced cancel ends a `finally` step before that has a record, and the retry still starts over."""
-    work, cleanup = Import(latch := Latch()), Latch()
-
+def _flow_with_hanging_cleanup(work, cleanup):
     async def drop_table():
         # The latch never opens: a worker elsewhere hears of the cancel after the client, and would finish the step.
         if not cleanup.reached.is_set():
@@ -393,6 +389,14 @@ async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
         finally:
             await ctx.step(drop_table)
 
+    return flow
+
+
+@scenario(5, CLOCK)  # while the clock stands still, the cleanup gets no record of its own
+async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
+    """A forced cancel ends a `finally` step before that has a record, and the retry still starts over."""
+    work, cleanup = Import(latch := Latch()), Latch()
+    flow = _flow_with_hanging_cleanup(work, cleanup)
     execution = await h.start(h.define(flow))
     await latch.reached.wait()
     await execution.cancel()
@@ -407,17 +411,7 @@ async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
 async def a_cleanup_that_is_cut_off_after_a_timeout_discards_the_checkpoint(h):
     """The run fails for its timeout before the `finally` step has a record, and the retry still starts over."""
     work, cleanup = Import(latch := Latch()), Latch()
-
-    async def drop_table():
-        if not cleanup.reached.is_set():
-            await cleanup.step()
-
-    async def flow(ctx):
-        try:
-            await ctx.step(work.run)
-        finally:
-            await ctx.step(drop_table)
-
+    flow = _flow_with_hanging_cleanup(work, cleanup)
     options = RunOptions(timeout=Timeout(ms=60_000), cancel=Cancel(graceful_timeout_ms=1))
     execution = await h.start(h.define(flow, options=options))
     await latch.reached.wait()
